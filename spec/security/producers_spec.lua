@@ -201,11 +201,12 @@ describe("the right produce", function()
   it("denies a client all else #slow", function()
     local client = start_client(start_hub())
     for _, call in ipairs({
-      "mail:reserve()", "mail:pop()", "mail:peek()", "mail:pause()", "mail:clear()", "mail:destroy()", "mail:counts()", "mail:export()",
-      "mail:get('later')", "mail:cancel('later')", "mail:promote('later')", "mail:configure { rate = 1 }",
+      "mail:peek { try = true }", "mail:counts { try = true }", "mail:export { try = true }", "mail:get('later', { try = true })",
+      "mail:reserve()", "mail:pop()", "mail:pause()", "mail:clear()", "mail:destroy()",
+      "mail:cancel('later')", "mail:promote('later')", "mail:configure { rate = 1 }",
       "mail:put('x', { reply = 'other' })", "node:txn(function(t) t:put(mail, 'x') t:promote(mail, 'later') end)",
-      "node:map('stock'):get('apple')", "node:map('stock'):set('apple', 2)",
-      "order:get('open')", "order:cancel('open')", "order:cancel('open', { force = true })", "order:retry()",
+      "node:map('stock'):get('apple', { try = true })", "node:map('stock'):set('apple', 2)",
+      "order:get('open', { try = true })", "order:cancel('open')", "order:cancel('open', { force = true })", "order:retry()",
       "node:queue('workflow.order.replies'):put(1)", "node:workflow('other'):start('o')", "node:workflow('other'):signal('o', 'paid')",
     }) do
       assert.equal("denied", client:eval(("local _, err = %s return err and err.code"):format(call)), call)
