@@ -330,7 +330,7 @@ describe("a client that may use only some queues", function()
     local flag = keys("issue", "support", "use shop", "write mail")
     local support = start("support", hub, "mail = node:queue('mail')", flag)
     assert.equal(1, support:eval("return mail:counts().dead"))
-    for _, call in ipairs({ "mail:get('mail-1', { try = true })", "mail:cancel('mail-1')", "pcall(mail.jobs, mail, { state = 'dead' })" }) do
+    for _, call in ipairs({ "mail:get('mail-1', { try = true })", "mail:cancel('mail-1')", "mail:jobs { state = 'dead', try = true }" }) do
       assert.equal("denied", code_of(support, call), call)
     end
     support:stop()
