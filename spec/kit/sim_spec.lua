@@ -390,7 +390,7 @@ describe("from the shell", function()
     assert.equal(1, (first:wait { timeout = 300 })) -- It computes many seeds before one fails.
     local story, seed = first:output():match("(the lease: seed.*)To repeat it: holt test %S+ %-%-seed (%d+)")
     local again, other = test.holt("test", spec, "--seed", seed), test.holt("test", spec, "--seed", tostring(seed - 1))
-    assert.same({ 1, 0 }, { again:wait(), (other:wait()) })
+    assert.same({ 1, 0 }, { again:wait(300), (other:wait(300)) })
     assert.matches(story, again:output(), 1, true)
   end)
 

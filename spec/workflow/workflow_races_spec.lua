@@ -425,10 +425,14 @@ describe("a member that hears late of its write", function()
     with_follower(function(s, follower, leader)
       s:eval(follower, "assert(node:workflow('order'):start('o'))")
       s:delay(0.7, follower)
+      s:eval(follower, [[
+        second = holt.go(function()
+          holt.sleep(0.2) -- The first signal is acknowledged meanwhile.
+          local _, err = node:workflow("order"):signal("o", "second")
+          return { err.code, select(2, err:outcome(10)).code }
+        end)]])
       s:eval(leader, "assert(node:workflow('order'):signal('o', 'first'))")
-      assert.same({ "unknown", "contended" }, s:eval(follower, [[
-        local _, err = node:workflow("order"):signal("o", "second")
-        return { err.code, select(2, err:outcome(10)).code }]]))
+      assert.same({ "unknown", "contended" }, s:eval(follower, "select(2, second:join())"))
     end)
   end)
 
