@@ -173,7 +173,9 @@ function M.draw_with_trouble(seed)
   end
   if not plan.slow_link and random(2) == 1 then
     plan.slow_link = pick(random, { "long delay between hubs", "64 kbit/s between hubs" })
-    plan.has_slow_hubs = true
+    plan.has_backlogs = true
+  elseif plan.slow_link == "64 kbit/s" then
+    plan.has_backlogs = true -- A burst delays the checkpoint or the round trip, so false is a right answer.
   end
   for _, name in ipairs(plan.listeners) do
     plan.roles[name].style = pick(random, STYLES)

@@ -78,7 +78,7 @@ function readers.gap(_, node, time, publisher, count)
 end
 
 local function read(plan, records)
-  local history = { events = {}, cuts = {}, nodes = {}, has_slow_hubs = plan.has_slow_hubs }
+  local history = { events = {}, cuts = {}, nodes = {}, has_backlogs = plan.has_backlogs }
   for _, role in ipairs(plan.roles) do
     history.nodes[role.name] = { name = role.name, role = role, starts = {} }
   end
@@ -181,7 +181,7 @@ local function must_resume(history, node, former, start)
   end
   local has_slow_work = (node.role.style or "quick") ~= "quick"
   local was_cut = lists.any(history.cuts, function(cut) return cut.from < start.answered and cut.to > former.time end)
-  if has_slow_work or was_cut or history.has_slow_hubs then
+  if has_slow_work or was_cut or history.has_backlogs then
     return false
   end
   local has_left_checkpoint = lists.any(former.last_hubs or former.hubs, function(name) return not history.nodes[name].role.allow end)
