@@ -7,7 +7,7 @@ local test = require("holt.test")
 local MEMBER = [[
   holt = require "holt"
   local size, folder = ...
-  node = holt.node { data = folder, cluster = { members = tonumber(size), client_timeout = 10 } }
+  node = holt.node { data = folder, cluster = { members = tonumber(size), client_timeout = 10, begin_alone = folder == "foreign" or nil } }
   heard = 0
   node:on("tick", function() heard = heard + 1 end)]]
 

@@ -24,8 +24,10 @@ local WARNS = {} -- The habit gets one warning with its line.
 local HANDLES = {
   queue = { "node:queue 'q'", "it:push('a', 'b', 'c')", length = "3", ipairs = "1=a 2=b 3=c", pairs = "1=a 2=b 3=c",
     is_open = "it:size { try = true }" },
-  map = { "node:map 'm'", "it:set('a', 1) it:set('b', 2)", length = "2", ipairs = WARNS, pairs = "a=1 b=2", is_open = "it:size { try = true }" },
-  record = { "node:record 'r'", "it:set('a', 1) it:set('b', 2)", length = "2", ipairs = WARNS, pairs = "a=1 b=2", is_open = "it:size { try = true }" },
+  map = { "node:map 'm'", "it:set('a', 1) it:set('b', 2)", length = "2", ipairs = WARNS, pairs = "a=1 b=2",
+    is_open = "it:size { try = true }" },
+  record = { "node:record 'r'", "it:set('a', 1) it:set('b', 2)", length = "2", ipairs = WARNS, pairs = "a=1 b=2",
+    is_open = "it:size { try = true }" },
   remote_map = { "node:remote_map('r', { store = { get = nothing, set = nothing, remove = nothing, clear = nothing, keys = nothing, "
     .. "size = function() return 7 end } })", length = "7", ipairs = WARNS, is_open = "it:size { try = true }" },
   counter = { "node:counter 'c'", length = WARNS, ipairs = WARNS, is_open = "it:get { try = true }" },
