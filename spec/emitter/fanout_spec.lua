@@ -14,8 +14,8 @@ describe("the sender of an emitter", function()
   local MEGABYTE = 1 << 20
 
   -- The clients c1 to c`count` subscribe to "all", and each to its own name. One more client subscribes to nothing.
-  local function simulate(count, f)
-    local options = { script = test.write("node.lua", SCRIPT), nodes = 1, clients = count + 1, seeds = 1 }
+  local function simulate(count, f, errors)
+    local options = { script = test.write("node.lua", SCRIPT), nodes = 1, clients = count + 1, seeds = 1, errors = errors }
     test.sim("a member and its clients", options, function(s)
       local names = {}
       s:ready()
@@ -216,7 +216,10 @@ describe("the sender of an emitter", function()
         s:resume("c1")
         s:run(1)
         assert.same({ 1, 2, 3 }, s:eval("c1", "heard"))
-      end)
+        if how == "an exit" then -- The silent node had acknowledged nothing by then.
+          assert.same({ "down", 1 }, { s:state("n1") })
+        end
+      end, how == "an exit" and "ignore" or "fail")
     end)
   end
 
