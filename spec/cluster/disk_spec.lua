@@ -250,7 +250,7 @@ exec unshare %s sh -c 'mount -t tmpfs -o size=28m none "$DATA" && exec "$PROGRAM
     for i = 1, 20 do
       assert.same({ true, "" }, { write(others[1 + i % 2], 20) })
     end
-    assert.matches("^%d+ x", leader:eval("return map:get('shared1')")) -- it can be read
+    assert.matches("^%d+ x", leader:eval("return map:get('shared1', { stale = true })"))
     assert.same({ false, "unknown" }, { write(leader, 3) }) -- the others did it, here it cannot be seen
     assert.matches("no space left on the disk: this member writes and acknowledges nothing until there is room",
       leader:eval("return tostring(told[1])"))
@@ -276,7 +276,7 @@ exec unshare %s sh -c 'mount -t tmpfs -o size=28m none "$DATA" && exec "$PROGRAM
     end
     assert.equal(6, refused)
     for _, node in ipairs(list) do
-      assert.matches("^%d+ x", node:eval("return map:get('shared1')"))
+      assert.matches("^%d+ x", node:eval("return map:get('shared1', { stale = true })"))
     end
     assert.is_true(list[1]:eval("return empty()"))
     assert.is_true(list[2]:eval("return empty()"))

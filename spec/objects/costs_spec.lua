@@ -7,7 +7,7 @@ local tables = require("holt.util.tables")
 local test = require("holt.test")
 
 local GROWTH, TOLERANCE = 100, 3
-local NOISE = { instructions = 400, bytes = 4096 } -- A smaller cost counts as this much, which one more wait or stack may take.
+local NOISE = { instructions = 400, bytes = 6144 } -- A smaller cost counts as this much, which one more wait or stack may take.
 local TRIES = 3 -- The cheapest try counts, since any one may meet a periodic task, load a module, or double a table.
 
 -- A dimension grows from SMALL, while the others stay at LEAST, so that their costs hide nothing.

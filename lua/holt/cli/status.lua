@@ -132,7 +132,7 @@ local function print_cluster(status)
     term.print("problem  " .. cluster.problem)
   end
   if cluster.disk == "full" then
-    term.print("disk     FULL: this member writes and acknowledges nothing until there is room; reads still work")
+    term.print("disk     FULL: this member writes and acknowledges nothing until there is room; stale reads still work")
   elseif cluster.disk == "failed" and not status.data_deleted then
     term.print("disk     FAILED: this member has stopped taking part; check the disk, then restart the node")
   end
