@@ -116,7 +116,7 @@ describe("the kit", function()
       } }
     nodes["w#1"]:cut()
     assert.is_true(nodes["w#2"]:eval "stock:set('apple', 1)")
-    assert.is_nil((nodes["w#1"]:eval "stock:get('apple', { timeout = 0.5 })"))
+    assert.is_nil((nodes["w#1"]:eval "stock:get('apple', { timeout = 0.5, try = true })"))
     nodes["w#1"]:heal()
     test.settle()
     nodes["w#1"]:wait_for "heard[1]" -- its listeners catch up a round trip after it is served again

@@ -129,7 +129,7 @@ local function assert_quiet(script, before, given)
   local report = test.sim.run(given, function(s)
     s:ready()
     before(s)
-    s:run(120)
+    s:run(1800) -- The passes after the deploy of a workflow are frequent at first.
     local bytes = s:bytes()
     s:at(s:now() + 1200, function() assert(s:bytes() - bytes < BYTES_MAX, "no time is skipped") end)
     s:run(MONTH)

@@ -9,8 +9,7 @@ local M = {}
 
 local LONG_WAIT = 3600e6
 local SAMPLE_EVERY = 1e6
--- The pace is measured over so many events. Work that dies down, such as the passes after a workflow's deploy, must fit into one window.
-local WINDOW_EVENTS = 150000
+local WINDOW_EVENTS = 100000 -- The pace is measured over so many events.
 local SLOW_EVENTS = 10000000 -- A wait is slow if it needs so many more at that pace.
 local SHARE = 1 / 4 -- A blocker is named if it has this share of the samples of the most frequent one.
 local NAMED_MAX = 3
