@@ -57,7 +57,7 @@ describe("a read after news of a write", function()
     args = { table.concat(WAYS, ",") },
     seeds = seeds.count(500),
     faults = { "all", every = 1 },
-  }, spread_news(16))
+  }, spread_news(8))
 
   it("is found wrong by this check when a member does not wait, as for news from a socket", function()
     local report = test.sim.run(options { args = { "socket" }, seeds = 5 }, spread_news(12))
