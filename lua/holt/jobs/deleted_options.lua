@@ -1,7 +1,7 @@
 --- The warning about an option that was deleted from a script, and that its queue still stores.
 --
 -- Nothing is removed, because a worker may open the queue by its name alone, and rely on what a setup script has stored.
--- The check only reads. It runs in a task of its own, once for each queue in a run of the script, and nothing waits for it.
+-- The check only reads. It runs in a task of its own, and nothing waits for it. It warns once for each queue in a run of the script.
 -- @module holt.jobs.deleted_options
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -16,7 +16,7 @@ local M = {}
 
 local GRACE = 0.5 -- seconds for the script to open the queue's other handles
 local READY_TIMEOUT = 60 -- seconds
-local QUEUES_MAX = 10000 -- It bounds the memory of a run that opens ever new queues. Further queues are not checked.
+local QUEUES_MAX = 10000 -- It bounds the memory of a run that opens ever new queues with options. Further queues are not checked.
 local WEAK_KEYS = { __mode = "k" }
 
 ---@class holt.OpenedQueue
@@ -31,6 +31,7 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field has_task boolean
 
 local of_nodes = setmetatable({}, WEAK_KEYS) ---@type table<holt.Node, table<holt.Scope, holt.OpenedQueues>>
+local planned_runs = setmetatable({}, { __mode = "kv" }) ---@type table<holt.Queue, holt.Scope> The last run that planned a handle's check.
 
 ---@param node holt.Node
 ---@param name string
@@ -79,10 +80,14 @@ local function check_pending(node, run, opened)
         break
       end
       local declared, err = node.backend.declared_options(node, name)
-      if declared and is_wanted() then
-        warn(node, name, opened.by_name[name].named, declared)
-      elseif errors.is_transient(err) then
+      local named = opened.by_name[name].named
+      if errors.is_transient(err) then
         table.insert(opened.pending, name)
+      elseif declared and next(declared) and is_wanted() then
+        warn(node, name, named, declared)
+      elseif not next(named) then -- Nothing is known of this queue that a later handle would need.
+        opened.by_name[name] = nil
+        opened.count = opened.count - 1
       end
     end
   end
@@ -107,6 +112,14 @@ function M.note(queue, run)
   if name:find("^holt%.") or owners.of(name) then
     return
   end
+  local is_bare = next(queue.settings.own) == nil
+  if is_bare and planned_runs[queue] == run then
+    return
+  end
+  local is_by_script = options.script_level() ~= 0 and not prompt.is_calling()
+  if is_bare and not is_by_script then
+    return
+  end
   local opened = opened_by(queue.node, run)
   if not opened.by_name[name] then
     if opened.count == QUEUES_MAX then
@@ -119,7 +132,11 @@ function M.note(queue, run)
   for option in pairs(queue.settings.own) do
     entry.named[option] = true
   end
-  if entry.is_planned or options.script_level() == 0 or prompt.is_calling() then
+  if not is_by_script then
+    return
+  end
+  planned_runs[queue] = run
+  if entry.is_planned then
     return
   end
   entry.is_planned = true
