@@ -56,7 +56,7 @@ describe("an older copy of a member's folder", function()
     copy_of(1)
     n3:stop()
     assert.is_true(n1:eval("return (map:set('ada', 3, { timeout = 20 }))", 30))
-    n2:wait_for("map:get('ada') == 3") -- a follower learns of the commit after the caller, and shows only what it knows to be committed
+    n2:wait_for("map:get('ada', { stale = true }) == 3") -- a follower learns of the commit after the caller, and shows only what it knows to be committed
     n2:stop()
     go_back(1)
     n1:restart()
@@ -68,7 +68,7 @@ describe("an older copy of a member's folder", function()
       local cluster = n2:eval("return node:status().cluster")
       assert.equal("failed", cluster.state)
       assert.matches("docs/run/backup.md", cluster.problem, 1, true)
-      n2:wait_for("map:get('ada') == 3") -- to be written again
+      n2:wait_for("map:get('ada', { stale = true }) == 3") -- to be written again
       assert.matches("error: n2: .-%[rolled_back%]", n2:output())
       n2:kill()
       n2:restart()
