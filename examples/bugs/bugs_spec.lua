@@ -8,7 +8,7 @@ local CRASHES = { "crash", every = 1 }
 local BUGS = {
   { "lost_update", "a visit was not counted" },
   { "double_payment", "paid twice", shortcut = CRASHES },
-  { "expired_lease", "an earlier holder" },
+  { "expired_lease", "an earlier holder", faults = "pause" },
   { "missed_gap", "fallen behind", nodes = 2, faults = "network" },
   { "order", "an old price" },
   { "stale_read", "the order is not there" },
