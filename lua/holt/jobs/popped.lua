@@ -92,7 +92,8 @@ function M.finish()
     return
   end
   local lineage = branches.lineage()
-  group.members[task] = lists.filter(group.members[task], function(item)
+  local members = group.members ---@type table
+  members[assert(task)] = lists.filter(members[task], function(item)
     return not lists.find(lineage, branches.present_owner(item.owner).task)
   end)
 end

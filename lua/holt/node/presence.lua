@@ -177,8 +177,9 @@ function M.open(node, name, opts)
   for _, event in ipairs(EVENTS) do
     node.events:on(event, function() compare_soon(self) end)
   end
+  local handle = map ---@type any Its emitter is private.
   for _, event in ipairs(MAP_EVENTS) do
-    emitter.add_own(map.events, event, on_change)
+    emitter.add_own(handle.events, event, on_change)
   end
   on_change()
   return map

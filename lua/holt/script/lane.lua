@@ -29,7 +29,7 @@ local Lane = {}
 
 ---@param self holt.Lane
 local function pass_turn(self)
-  local waiter = self.waiters.first
+  local waiter = assert(self.waiters.first)
   self.waiters:remove(waiter)
   self.held_since = core.now()
   waiter.turn:open()

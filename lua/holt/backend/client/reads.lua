@@ -135,7 +135,7 @@ function M.expiry_of(box, key)
   local target = targets.of(box)
   local bytes = assert(core.object_encode(box, key, true))
   local item = read_of(target, "object_item", bytes)
-  local reply, err = assert(snapshots.of(target.node)).replies[item], nil
+  local reply, err = assert(snapshots.of(target.node)).replies[item], nil ---@type string|nil, holt.Error?
   if not reply then -- The transaction has read the entry from a copy of the whole map.
     reply, err = snapshots.read(target, item)
   end

@@ -48,7 +48,7 @@ end
 ---@return true|nil
 ---@return holt.Error? err
 function M.prepare(self, opts)
-  local began, ok, err = core.now(), true, nil
+  local began, ok, err = core.now(), true, nil ---@type number, boolean|nil, holt.Error?
   if opts.linearizable and not self.closed then
     ok, err = self.node.backend.await_barrier(self.node, opts.timeout or core.cap_timeout(self.timeout))
   elseif opts.timeout and not self.closed then

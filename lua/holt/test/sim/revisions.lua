@@ -16,7 +16,8 @@ function M.look(run, node)
   if node.state ~= "running" or node.member_start ~= node.starts or run.settings.is_real then
     return nil
   end
-  local applied = parcel.open(run.machines:ask(node.name, parcel.to_node("revisions")))
+  local machines = run.machines ---@type any Its methods are made in a loop.
+  local applied = parcel.open(machines:ask(node.name, parcel.to_node("revisions")))
   for cluster, revision in pairs(applied) do
     run.revisions[cluster] = math.max(run.revisions[cluster] or 0, revision)
   end

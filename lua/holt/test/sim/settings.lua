@@ -60,6 +60,7 @@ local RULES = {
 ---@field plans holt.test.sim.Plan[]
 ---@field next_files? table<string, { script: string, source: string }> By the path of the script that each replaces.
 ---@field allowed table<string, true>
+---@field is_real? boolean The nodes are real processes.
 ---@field on_story? fun(time: number, text: string)
 ---@field on_busy fun(text: string) A long wait cannot skip time.
 

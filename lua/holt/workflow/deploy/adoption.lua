@@ -19,6 +19,7 @@ local jobs = require("holt.jobs.job")
 local must = require("holt.util.must")
 local revival = require("holt.workflow.store.revival")
 local scope = require("holt.script.scope")
+local steering = require("holt.jobs.steering")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local wait_queue = require("holt.util.wait_queue")
@@ -235,8 +236,8 @@ end
 ---@param retries holt.Backoff
 function Adoption:follow(retries)
   local queue = self.workflow.store.jobs
-  queue.internal.dead_letter_queue(queue) -- The handle learns the stored options.
-  local letters = queue.node:queue(jobs.letters_of(queue))
+  steering.find_dead_letter_queue(queue) -- The handle learns the stored options.
+  local letters = queue.node:queue(jobs.letters_of(queue)) ---@type any Its emitter is private.
   local function on_add()
     self.news:wake_all()
   end

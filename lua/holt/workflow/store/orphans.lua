@@ -17,6 +17,7 @@ local object = require("holt.objects.object")
 local quota = require("holt.cluster.quota")
 local registry = require("holt.objects.registry")
 local revival = require("holt.workflow.store.revival")
+local steering = require("holt.jobs.steering")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local timers = require("holt.workflow.store.timers")
@@ -133,7 +134,7 @@ function M.collect_branches(self, only)
   local _ <close> = quota.use_reserve()
   local found = missing.find(self, only)
   for _, id in ipairs(lists.keys(found)) do
-    local letters = self.jobs.internal.dead_letter_queue(self.jobs) or store.names(self.name).dead
+    local letters = steering.find_dead_letter_queue(self.jobs) or store.names(self.name).dead
     must(self.node:txn(function(t) mark_missing(t, self, id, found[id], letters) end, { optimistic = true }))
   end
 end
@@ -157,7 +158,7 @@ function M.collect(self)
   local _ <close> = quota.use_reserve()
   local found = find(self)
   restore_queue(self)
-  local letters = self.jobs.internal.dead_letter_queue(self.jobs) or store.names(self.name).dead
+  local letters = steering.find_dead_letter_queue(self.jobs) or store.names(self.name).dead
   for first = 1, #found, TXN_RUNS do
     must(self.node:txn(function(t)
       for i = first, math.min(first + TXN_RUNS - 1, #found) do
