@@ -24,7 +24,9 @@ end)
 
 if not node:ready { peers = 1, timeout = 1 } then -- A reading is kept only for a reader that has been here.
   print("waits for the first reader; start one: holt run examples/away/reader.lua --name reader --connect :7401")
-  repeat until node:ready { peers = 1, timeout = 60 }
+  if not node:ready { peers = 1, timeout = math.huge } then
+    return -- The station has been stopped.
+  end
 end
 
 holt.every(interval, function()
