@@ -84,7 +84,7 @@ static void try_revisions(struct holt_buf body) {
   if (holt_revisions_read(body, &revisions, NULL) != 0) return;
   HOLT_ASSERT(revisions.count * HOLT_WIRE_REVISION_BYTES == body.len);
   holt_revisions_write(holt_writer_grow(&w, body.len), &revisions);
-  HOLT_ASSERT(memcmp(w.data, body.data, body.len) == 0);
+  HOLT_ASSERT(holt_buf_is_equal(holt_buf(w.data, w.len), body));
   holt_writer_free(&w);
 }
 

@@ -373,6 +373,7 @@ static size_t run_lane(struct holt_inbox_lane *lane) {
     count++;
   }
   if (count > 0 && !holt_list_is_empty(&lane->waiting)) holt_timer_start(&lane->hold_up, HOLD_UP_MS);
+  /* A call leaves its lane before it is freed. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
   HOLT_LIST_EACH(&lane->waiting, at, next) {
     if (lane->publishers == 0 || lane->nested == 0) break;
     struct holt_inbox_call *call = HOLT_CONTAINER(at, struct holt_inbox_call, in_lane);
@@ -409,9 +410,10 @@ static size_t begin(struct holt_inbox *inbox, struct holt_inbox_message *message
 static struct holt_inbox_message *next_message(const struct holt_inbox *inbox) {
   if (inbox->current != NULL) return inbox->current;
   if (holt_list_is_empty(&inbox->messages)) return NULL;
-  /* A message leaves the list before it is freed. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
+  /* A message leaves the list before it is freed. NOLINTBEGIN(clang-analyzer-unix.Malloc) */
   struct holt_inbox_message *first = HOLT_CONTAINER(inbox->messages.next, struct holt_inbox_message, node);
   if (first->is_publication || !is_crowded(inbox)) return first;
+  /* NOLINTEND(clang-analyzer-unix.Malloc) */
   if (inbox->urgent == 0) return NULL;
   HOLT_LIST_EACH(&inbox->messages, at, next) {
     struct holt_inbox_message *message = HOLT_CONTAINER(at, struct holt_inbox_message, node);
@@ -498,6 +500,7 @@ static void drop_waiting(struct holt_inbox *inbox) {
   }
   for (struct holt_list *at; (at = holt_list_shift(&lanes)) != NULL;) {
     struct holt_inbox_lane *lane = HOLT_CONTAINER(at, struct holt_inbox_lane, runnable);
+    /* A call leaves its lane before it is freed. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
     HOLT_LIST_EACH(&lane->waiting, waiter, next) {
       struct holt_inbox_message *message =
           leave_lane(HOLT_CONTAINER(waiter, struct holt_inbox_call, in_lane)).message;

@@ -86,6 +86,7 @@ void holt__survey_link_down(struct holt_events_link *el) {
 
 bool holt__survey_lacks_hub(struct holt_events *events, uint64_t id) {
   prune(events, id);
+  /* A hub leaves the list before it is freed. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
   HOLT_LIST_EACH(&events->startup->lost_hubs, node, next) {
     if (!has_route_to(events, lost_hub_at(node)->id)) return true;
     forget(lost_hub_at(node));

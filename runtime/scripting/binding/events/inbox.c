@@ -318,7 +318,7 @@ static int l_note_publish(lua_State *L) {
 static int l_room(lua_State *L) {
   const struct holt_inbox *inbox = check_box(L, 1, INBOX_TYPE);
   lua_pushboolean(L, holt_inbox_has_room(inbox));
-  lua_pushinteger(L, (lua_Integer)(inbox->parked + inbox->waiting));
+  lua_pushinteger(L, (lua_Integer)inbox->parked + (lua_Integer)inbox->waiting);
   return 2;
 }
 
