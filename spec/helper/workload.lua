@@ -126,6 +126,16 @@ local function pick(list)
   return list[math.random(#list)]
 end
 
+-- The results of `pcall`, with a raised error of holt as `nil, err`. This also runs on 0.9.0, whose reads have no `try`.
+local function returned(has_returned, ...)
+  if has_returned then
+    return ...
+  end
+  local err = ...
+  assert(type(err) == "table" and err.code, err)
+  return nil, err
+end
+
 local KINDS = { "get", "get", "get", "set", "set", "insert", "update_if", "update_if", "remove", "remove_if" }
 
 local function key_now(base, count)
@@ -185,10 +195,13 @@ local function moving(work, bank)
       work.recorder:told(err)
     end
     local sum = 0
-    for _, held in bank:pairs() do
-      sum = sum + held
-    end
-    if sum ~= M.BANK.accounts * M.BANK.each then
+    local is_read = returned(pcall(function()
+      for _, held in bank:pairs() do
+        sum = sum + held
+      end
+      return true
+    end))
+    if is_read and sum ~= M.BANK.accounts * M.BANK.each then
       table.insert(work.recorder.problems, "the accounts hold " .. sum)
     end
   end
