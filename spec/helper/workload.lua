@@ -157,7 +157,7 @@ local function keyed(work, object, base, count, name_of)
     local args = ({ set = { new }, insert = { new }, update_if = { new, wanted }, remove_if = { wanted } })[kind] or {}
     local id = recorder:call(client, kind, key, table.unpack(args))
     args[#args + 1] = { timeout = work.timeout, linearizable = kind == "get" or nil }
-    local found = recorder:ended(id, kind, wanted, pick({ 0, 20 }), object[kind](object, name, table.unpack(args)))
+    local found = recorder:ended(id, kind, wanted, pick({ 0, 20 }), returned(pcall(object[kind], object, name, table.unpack(args))))
     if kind == "set" or kind == "insert" then
       found = found or new
     end
