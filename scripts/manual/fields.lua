@@ -27,6 +27,7 @@ local OPTIONS = [[
 ---@field request_timeout? number Default: the node's.
 ---@field max_batch_bytes? integer Split a `push` of many items into writes of about this size. Default: one atomic write.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
+---@field stale? boolean The default of that option for the reads of this handle.
 %s
 
 ---The options of a queue that are stored with it. An absent option has its default.

@@ -9,6 +9,7 @@
 ---@field request_timeout? number Default: the node's.
 ---@field max_batch_bytes? integer Split a `push` of many items into writes of about this size. Default: one atomic write.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
+---@field stale? boolean The default of that option for the reads of this handle.
 ---@field visibility? number Seconds for which a job is leased. Default 30.
 ---@field timeout? number Seconds after which the function of a worker is canceled, and its attempt has failed. Default: no limit.
 ---@field attempts? integer Failed attempts after which a job becomes a dead letter. Default: no limit.
