@@ -365,7 +365,8 @@ describe("a handler that stands still", function()
     ]]
     local a = nodes.start { name = "a", script = BOUNCER }
     local b = nodes.start { name = "b", script = BOUNCER, connect = { a } }
-    a:wait_for("stalled > 0") -- each owes the other a whole window, and both handlers wait in emit
+    -- Each owes the other a whole window, and both handlers wait in emit. One stall is enough to end that.
+    nodes.wait_until("a link stalls", function() return a:eval("stalled") + b:eval("stalled") > 0 end)
     for _ = 1, 3 do
       local before = { a:eval("handled"), b:eval("handled") }
       a:wait_for("handled > 100 + " .. before[1])
