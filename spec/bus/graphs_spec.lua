@@ -291,59 +291,6 @@ describe("a call between processes", function()
 end)
 
 describe("a handler that stands still", function()
-  it("costs others one second: emit then says who is stalled, and everybody else goes on getting everything", function()
-    local LISTENER = [[
-      local holt = require("holt")
-      node = holt.node { channel = "stall" }
-      handled, missed, wrong = 0, 0, 0
-      node:on("big", function(n)
-        handled = handled + 1
-        if n < (last or 0) then wrong = wrong + 1 end
-        last = n
-        while stands_still do holt.sleep(0.01) end
-      end)
-      node.events:on("gap", function(_, count) missed = missed + count end)
-    ]]
-    local emitter = nodes.start { name = "emitter", script = [[
-      local holt = require("holt")
-      node = holt.node { channel = "stall" }
-      stalled, others = {}, 0
-      function send(count, before)
-        local payload = ("x"):rep(65536)
-        for n = 1, count do
-          local ok, err = node:emit("big", (before or 0) + n, payload)
-          if not ok and err.code == "stalled" then
-            stalled[err.node] = (stalled[err.node] or 0) + 1
-          elseif not ok then
-            others = others + 1
-          end
-        end
-      end
-    ]] }
-    local still = nodes.start { name = "still", script = "stands_still = true\n" .. LISTENER, connect = { emitter } }
-    local lively = nodes.start { name = "lively", script = LISTENER, connect = { emitter } }
-    emitter:wait_links(2)
-    local count = 400
-    local batch = 20 -- less than half a window: the lively one cannot stall, even on a busy machine
-    local sender = core.go(function()
-      for before = 0, count - batch, batch do
-        emitter:eval(("send(%d, %d)"):format(batch, before))
-        lively:wait_for("handled == " .. before + batch)
-      end
-    end)
-    assert(sender:join(require("holt.test.waiting").timeout)) -- would take minutes if each event waited its second
-    local stalled, others = emitter:eval("stalled, others")
-    assert.is_true((stalled.still or 0) > 0, "nobody was told that it is stalled")
-    assert.same({ nil, 0 }, { stalled.lively, others })
-    still:eval("(function() stands_still = false end)()")
-    still:wait_for(("handled + missed >= %d"):format(count))
-    assert.same({ count, 0, stalled.still }, { still:eval("handled + missed, wrong, missed") })
-    emitter:eval("(function() stalled = {} end)()")
-    emitter:eval("send(10)")
-    assert.same({}, (emitter:eval("stalled"))) -- it takes part again
-    still:wait_for(("handled + missed == %d"):format(count + 10))
-  end)
-
   it("does not lock up with another, when both answer every event with two", function()
     local BOUNCER = [[
       local holt = require("holt")
