@@ -56,7 +56,8 @@ describe("an older copy of a member's folder", function()
     copy_of(1)
     n3:stop()
     assert.is_true(n1:eval("return (map:set('ada', 3, { timeout = 20 }))", 30))
-    n2:wait_for("map:get('ada', { stale = true }) == 3") -- a follower learns of the commit after the caller, and shows only what it knows to be committed
+    -- A follower learns of the commit after the caller, and shows only what it knows to be committed.
+    n2:wait_for("map:get('ada', { stale = true }) == 3")
     n2:stop()
     go_back(1)
     n1:restart()

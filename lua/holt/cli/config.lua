@@ -146,7 +146,10 @@ end
 ---@return string[]
 local function list_of(node, name)
   local value = value_of(node, name)
-  return type(value) == "table" and value or { value or nil }
+  if type(value) == "table" then
+    return value
+  end
+  return { value or nil }
 end
 
 local CLAIMS = { -- what two nodes of one machine cannot both have, and what to do then

@@ -285,8 +285,11 @@ function verb.run(values, arguments)
   function host.on_ready(kept, status)
     local state = data.describe(status)
     local place = kept.node.listen[1] and " at " .. table.concat(kept.node.listen, ", ") or ", does not listen"
-    display.talk(kept, "info", display.paint("green", kept.count > 0 and "ready again" or "ready")
-      .. (kept.node.is_client and ", as a client" or place) .. (state and "; data: " .. state or ""))
+    if kept.node.is_client then
+      place = ", as a client"
+    end
+    local word = display.paint("green", kept.count > 0 and "ready again" or "ready")
+    display.talk(kept, "info", word .. place .. (state and "; data: " .. state or ""))
     host.readiness:check_later()
     local ready = 0
     for _, other in ipairs(keepers) do

@@ -159,7 +159,10 @@ function M.release(node, emitter, event, deliver)
   backlog.state, self.claimed = "claimed", self.claimed + 1
   core.go(function()
     local batch, contexts, origins = backlog.batch, backlog.contexts, backlog.origins
-    backlog.state, backlog.batch, backlog.contexts, backlog.origins = "over", {}, {}, {}
+    backlog.state = "over"
+    backlog.batch = {}
+    backlog.contexts = {}
+    backlog.origins = {}
     self.claimed = self.claimed - 1
     deliver(batch, contexts, origins)
   end)

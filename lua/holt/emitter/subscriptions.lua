@@ -328,7 +328,7 @@ local function read_events(shared)
   return list
 end
 
----The events that somebody listens to.
+---The events that have a subscriber.
 function Subscriptions:events(opts)
   return read(self, "events", opts, read_events)
 end
@@ -383,7 +383,7 @@ local function is_subscribed(shared, event, node)
   return false
 end
 
----Whether anybody, or that node, listens to an event.
+---Whether any node, or that one, listens to an event.
 function Subscriptions:has(event, node, opts)
   node, opts = arguments.skip_optional(node, opts)
   return read(self, "has", opts, is_subscribed, event, node)

@@ -321,7 +321,8 @@ end
 ---@return fun(): holt.RunSummary|nil
 function M.runs(self, opts)
   opts = M.check("workflow:runs", opts, RUNS_RULES)
-  return store.read_for_script(self.store, "runs", opts, JOB_LISTS[opts.state or "open"] and open_runs or ended_runs)
+  local is_open = JOB_LISTS[opts.state or "open"] ~= nil
+  return store.read_for_script(self.store, "runs", opts, is_open and open_runs or ended_runs)
 end
 
 ---@param self holt.workflow.Handle
