@@ -155,9 +155,10 @@ local function warn_of_early_gaps(node)
 end
 
 function tells.closed(node)
-  if startup.awaits_top_level(node) then
+  if startup.is_starting(node) then
     warn_of_early_gaps(node)
   end
+  startup.abandon(node)
   nodes.open[node] = nil
   links.watch_keys(node)
   watchdog.set_watch()

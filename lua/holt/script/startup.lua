@@ -44,6 +44,13 @@ function M.finish()
   start_by(-math.huge)
 end
 
+---The node has closed, which ends its start.
+---@param node holt.Node
+function M.abandon(node)
+  deadlines[node] = nil
+  start_by(script_deadline)
+end
+
 ---@param node holt.Node
 ---@return boolean
 function M.is_starting(node)
