@@ -131,7 +131,7 @@ describe("a client that reads by key", function()
     assert.same({ [2] = "" }, map:get_all(keys))
     keys[4097] = "a"
     assert.same({ [2] = "", a = 1 }, map:get_all(keys))
-    assert.same({ true, { a = 1 }, "" }, { client:txn(function() return map:get_all({ "a" }), map:get(2) end) })
+    assert.same({ true, 1, "" }, { client:txn(function(t) return t:get(map, "a"), t:get(map, 2) end) })
     assert.same({ "get", "all", "all", "all", "all" }, asked)
   end)
 

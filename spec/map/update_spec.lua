@@ -85,6 +85,43 @@ for kind, open in pairs(OPEN) do
       assert.equal("closed", code_of(map:update("k", plus_one)))
     end)
 
+    it("raises if its function changes the table and returns nothing", function()
+      start()
+      assert(map:set("k", { items = { "fig" }, count = 1 }))
+      for _, change in ipairs({
+        function(cart) table.insert(cart.items, "pear") end,
+        function(cart) cart.count = nil end,
+        function(cart) cart.count = 0 / 0 end,
+        function(cart) cart.total = print end,
+        function(cart) cart.items = cart end,
+      }) do
+        local _, raised = pcall(map.update, map, "k", change)
+        assert.matches("update_spec.lua:%d+: .*return the table, or nil and a reason$", raised)
+      end
+      assert.same({ nil, "full" }, { map:update("k", function(cart)
+        cart.count = 2
+        return nil, "full"
+      end) })
+      assert.same({ items = { "fig" }, count = 1 }, stored("k"))
+    end)
+
+    it("keeps a table that its function has left as it was", function()
+      start()
+      assert(map:set("k", { ratio = 0 / 0, a = 1, b = 2, c = { holt.null, {} } }))
+      assert.is_false(map:update("k", function(value)
+        value.a = nil
+        value.extra = true
+        value.extra = nil
+        value.a = 1
+      end))
+    end)
+
+    it("raises if its function reads a map directly", function()
+      start()
+      local _, raised = pcall(map.update, map, "k", function() return node:map("other"):size() end)
+      assert.matches("read it before, or use node:txn$", raised)
+    end)
+
     it("refuses an earlier fence", function()
       start()
       assert(map:update("k", plus_one, { fence = 5 }))
@@ -256,5 +293,35 @@ describe("a transaction that has written", function()
         return items, t:size(queue)
       end) })
     end
+  end)
+end)
+
+describe("an update whose function returns nothing", function()
+  cluster.guard(before_each, after_each)
+
+  local function update_with(codec, f)
+    local map = cluster.start(1)[1]:map("m", { codec = codec })
+    assert(map:set("k", { text = "fig" }))
+    return map:update("k", f)
+  end
+
+  it("takes no new bytes, cycle or closure of a codec for a change", function()
+    local count = 0
+    local function encode(value)
+      count = count + 1
+      return count .. " " .. value.text
+    end
+    local function decode(bytes)
+      local value = { text = bytes:match("%a+") }
+      value.root = value
+      function value.show() return value.text end
+      return value
+    end
+    assert.is_false(update_with({ encode = encode, decode = decode }, function() end))
+  end)
+
+  it("takes no field that the codec leaves out for a change", function()
+    local codec = { encode = function(value) return value.text end, decode = function(bytes) return { text = bytes } end }
+    assert.is_false(update_with(codec, function(value) value.cached = #value.text end))
   end)
 end)

@@ -109,7 +109,10 @@ describe("the jobs of a queue", function()
       ["queue:get: .*got float"] = function() mail:get(1.5) end,
       ["queue:get: .*linear"] = function() mail:get(1, { linear = true }) end,
       ["queue:jobs: .*delayed"] = function() mail:jobs({ state = "delayd" }) end,
-      ["t:ack: expected a job"] = function() node:txn(function(t) t:ack(mail:get(1)) end) end,
+      ["t:ack: expected a job"] = function()
+        local info = mail:get(1)
+        node:txn(function(t) t:ack(info) end)
+      end,
     }) do
       assert.matches("job_steering_spec.lua:%d+: " .. message, select(2, pcall(f)))
     end

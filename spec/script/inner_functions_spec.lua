@@ -12,7 +12,7 @@ local SCRIPT = [[
   function caught() pcall(timed) credit(nil) end
   holt = require "holt"
   node = holt.node { cluster = { members = 1 }, handler_warning = 0 }
-  wallets, payments, totals = node:map("wallets"), node:queue("payments"), node:record("totals")
+  wallets, payments = node:map("wallets"), node:queue("payments")
 ]]
 
 local function simulate(f)
@@ -121,31 +121,6 @@ describe("a function of holt.all, holt.race or holt.timeout", function()
         holt.sleep(4)
         return node:lock("plain", { try = true }) ~= nil, node:lock("nested", { try = true }) ~= nil,
           node:lock("kept", { try = true }) ~= nil]]) })
-    end)
-  end)
-end)
-
-describe("a transaction that reads a key directly", function()
-  local BODIES = {
-    { "wallets:get('a') t:set(wallets, 'a', 1)", warns = true },
-    { "t:get(wallets, 'b') wallets:entry('a') t:discard(wallets, 'a')", warns = true },
-    { "wallets:get_all { 'a', 'b' } t:set(wallets, 'b', 1)", warns = true },
-    { "totals:get('a') t:set(totals, 'a', 1)", warns = true },
-    { "wallets:get('a') t:set(wallets, 'b', 1) t:set(totals, 'a', 1)" },
-    { "wallets:get('a') t:get(wallets, 'a') t:set(wallets, 'a', 1)" },
-    { "t:expect(wallets, 'a', wallets:entry('a').revision) t:set(wallets, 'a', 1)" },
-    { "wallets:get('a') for key in t:pairs(wallets) do t:set(wallets, key, 1) end" },
-    { "holt.go(function() wallets:get('a') end) t:get(wallets, 'b') t:set(wallets, 'a', 1)" },
-  }
-
-  it("gets a warning only if it writes that key, and has not read it through `t`", function()
-    simulate(function(s)
-      for _, name in ipairs({ "n1", "c1" }) do
-        for line, body in ipairs(BODIES) do -- A line warns once.
-          local log = log_of(s, name, ("\n"):rep(line) .. ("assert(node:txn(function(t) %s end))"):format(body[1]))
-          assert.equal(body.warns == true, log:find("has read directly") ~= nil, name .. ": " .. body[1])
-        end
-      end
     end)
   end)
 end)

@@ -181,9 +181,9 @@ describe("a handler that holds the loop", function()
       holt.go(function()
         assert(node:txn(function(t)
           local first = t:get(node:map('m'), 'k')
-          local plain = node:map('m'):get('k')
+          local plain = node:map('m'):export().entries[1][2]
           if #seen == 0 then print("in the body") spin_until(%q) end
-          seen[#seen + 1] = { first, t:get(node:map('m'), 'k'), plain, node:map('m'):get('k') }
+          seen[#seen + 1] = { first, t:get(node:map('m'), 'k'), plain, node:map('m'):export().entries[1][2] }
           t:set(node:map('m'), 'k', first + 100)
         end))
         over = true

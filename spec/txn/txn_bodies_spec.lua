@@ -1,4 +1,4 @@
--- Bodies of transactions that do something doubtful: they send, fail without an abort, or use codecs that raise.
+-- Bodies of transactions that do something doubtful: they fail without an abort, or use codecs that raise.
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local nodes = require("holt.test")
@@ -38,23 +38,6 @@ describe("the body of a transaction", function()
       assert(node:txn(function(t) t:set(map, "k", (t:get(map, "k") or 0) + 1) end))
       assert.equal(round, map:get("k"))
     end
-  end)
-
-  it("gets one warning for each line that sends", function()
-    run([[local node, core = ...
-      local emitter = node:emitter("e")
-      for _ = 1, 3 do
-        assert(node:txn(function(t)
-          t:get(node:map("m"), "k")
-          node:emit("a")
-          node:emit("b")
-          emitter:notify("c")
-          emitter:publish("d")
-        end))
-        node:emit("after")
-        core.unblockable(node.emit, node, "outside")
-      end]], core)
-    assert.same({ "6: node:emit", "7: node:emit", "8: emitter:notify", "9: emitter:publish" }, warnings)
   end)
 
   it("gets a warning if it fails and its worker acknowledges the job", function()

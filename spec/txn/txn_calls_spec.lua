@@ -1,6 +1,5 @@
 -- Tags: asan sample=3
 local cluster = require("spec.helper.cluster")
-local test = require("holt.test")
 local holt = require("holt")
 
 local PATIENCE = require("holt.test.waiting").timeout
@@ -60,26 +59,6 @@ describe("a shared", function()
       -- nothing is applied between the first two runs: both read the same, one of them runs again
       assert.same({ first, first, first + 1 }, seen)
       assert.equal(3, runs)
-    end)
-
-    it("tells an emit and a notify of its body each time it runs, also when it proposes nothing", function()
-      local alerts, heard = node:emitter("alerts"), 0
-      assert.is_true(alerts:subscribe("seen", function()
-        heard = heard + 1
-      end))
-      assert.is_false(pcall(node.txn, node, function(t)
-        t:set(stock, "apple", 0)
-        assert(alerts:notify("seen") and node:emit("seen"))
-        error("no")
-      end))
-      assert.is_true(node:txn(function(t)
-        t:set(stock, "apple", 7)
-        assert(alerts:notify("seen"))
-      end))
-      test.wait_until("both are heard", function()
-        return heard == 2
-      end)
-      assert.equal(7, stock:get("apple"))
     end)
 
     it("loses no increment of many that run at once", function()

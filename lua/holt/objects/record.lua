@@ -3,7 +3,6 @@
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
-local direct_reads = require("holt.objects.txn.direct_reads")
 local errors = require("holt.errors")
 local initial = require("holt.objects.initial")
 local maps = require("holt.objects.map")
@@ -57,9 +56,6 @@ function Record:get(field, opts, extra)
   end
   check_field("get", field)
   options.surplus("record:get", extra)
-  if direct_reads.txn then
-    direct_reads.note(self[1], field)
-  end
   local box = box_of(self, field)
   if opts == nil then
     local value, is_declined = core.object_get_at_once(box, field)

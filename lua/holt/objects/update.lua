@@ -10,10 +10,12 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local expiry = require("holt.objects.expiry")
+local isolation = require("holt.objects.object.isolation")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local semaphore = require("holt.util.semaphore")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -133,7 +135,43 @@ end
 ---@return "set"|"remove"|"keep"|"fail"
 ---@return any
 function M.decide(update, present)
-  return decision(update, core.unblockable(update.f, present))
+  return decision(update, isolation.call(update.f, present))
+end
+
+---Whether two decoded values have the same contents. A codec may make cycles, and new functions or userdata for each value.
+---@param a any
+---@param b any
+---@param seen table<table, table> The pairs of tables whose comparison has begun.
+---@return boolean
+local function is_alike(a, b, seen)
+  local kind = type(a)
+  if kind ~= type(b) then
+    return false
+  elseif kind == "table" and seen[a] ~= b then
+    seen[a] = b
+    return tables.equal(a, b, is_alike, seen)
+  elseif kind == "number" and a ~= a then
+    return b ~= b
+  elseif kind == "number" or kind == "string" or kind == "boolean" then
+    return a == b
+  end
+  return true
+end
+
+---The function has returned nothing. Raise an error if it has changed its table, since that change would be lost.
+---The contents and the encodings must both differ: a codec may cache fields in the table, or give other bytes each time.
+---@param update holt.Update
+---@param box holt.Box It has the codec of the values.
+---@param given table What the function has got.
+---@param stored any The same value, decoded again.
+function M.check_unchanged(update, box, given, stored)
+  if options.is_own(update.f) or is_alike(given, stored, {}) then
+    return
+  elseif core.object_encode(box, given) ~= core.object_encode(box, stored) then
+    local text = "%s: %s: the function has changed its table and returned nothing, so nothing is written; "
+      .. "return the table, or nil and a reason"
+    error(text:format(core.place_of(update.f), update.what), 0)
+  end
 end
 
 ---Run `write(map, key, update, updates)` when the earlier updates of this key have ended.
@@ -198,6 +236,9 @@ function M.in_txn(map, key, update, updates)
       return
     end
     local wish, value = M.decide(update, present)
+    if wish == "keep" and type(present) == "table" then
+      M.check_unchanged(update, map[1], present, or_abort(t, pcall(t.get, t, map, key)))
+    end
     if updates.count > 1 or updates.shared_turn then
       updates.shared_turn = turn:share(updates.count - 1) and turn or nil
     end

@@ -146,6 +146,9 @@ local function update_in_store(self, key, update)
       return nil, err
     end
     local wish, value = updates.decide(update, present)
+    if wish == "keep" and type(present) == "table" then
+      updates.check_unchanged(update, self.coded, present, (decode(self, found[1])))
+    end
     if wish == "fail" then
       return nil, value
     elseif wish == "keep" then

@@ -293,7 +293,7 @@ function Node:release_lock(name, lease, options) end
 ---@return holt.Error? err no_quorum, timeout, denied, closed
 function Node:holders(name, options) end
 
----Run `body(t)` as an atomic transaction. The body must not wait, and may run several times.
+---Run `body(t)` as an atomic transaction. The body must not wait, and may run several times. A direct read or a send in it raises.
 ---A body that returns `nil, err` aborts it, as `t:abort(err)` does.
 ---`optimistic` saves the round trip before the body, whose first run may then read an older state.
 ---@param body fun(t: holt.Txn): ...
@@ -510,6 +510,7 @@ function Map:update_if(key, value, expected, options) end
 
 ---Replace a value by what `f` returns for it, atomically. `f` gets nil for an absent key, and removes the entry by returning nil.
 ---If it returns nothing, or `nil, err`, the entry stays, and the call returns false, or that error. `f` may run again, and must not wait.
+---Raises if `f` reads a shared object, sends an event, or changes its table and returns nothing.
 ---Raises if the entry has a TTL or a lease, and neither the options nor the handle's `ttl` say what becomes of it.
 ---@param key any
 ---@param f fun(value: any): any, any

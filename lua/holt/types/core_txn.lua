@@ -58,12 +58,12 @@ function core.range_read(box, prefix, after, limit, count, revision, last) end
 ---@return holt.Error? err
 function core.range_now(box, prefix, after, limit) end
 
----Call `f` for each emit and each `note_send` while waits are forbidden.
+---Call `f` for each emit and each `note_send` while waits are forbidden. If it raises, nothing is sent.
 ---@param f fun(call: string)
 function core.on_unblockable_send(f) end
 
 ---A function sends something that no transaction can take back.
----@param call string Its name, for a warning.
+---@param call string Its name, for the error in the body of a transaction.
 function core.note_send(call) end
 
 ---What one run of a transaction's body has read and will write. A *place* is the number of an object in it.
@@ -214,12 +214,6 @@ function Draft:begin(class, node, deadline) end
 ---@return "writes"|"checks"|"reads"|"raised" state With "checks" it has no operation, but requires a lease.
 ---@return any raised
 function Draft:run(t, handler, body) end
-
----Remove the keys that have a condition from `keys`. Returns the value of a remaining one that the draft writes.
----@param box holt.Box
----@param keys table<string, string>
----@return string|nil
-function Draft:find_blind_write(box, keys) end
 
 ---@param node holt.Node
 ---@param deadline number

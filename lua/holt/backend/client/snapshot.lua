@@ -9,8 +9,8 @@
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
-local direct_reads = require("holt.objects.txn.direct_reads")
 local errors = require("holt.errors")
+local isolation = require("holt.objects.object.isolation")
 local targets = require("holt.backend.client.target")
 
 local M = {}
@@ -34,7 +34,8 @@ local OPENS_VIEW = { object_pairs = true, object_view = true, queue_view = true 
 ---@field stamps string[]
 ---@field replies table<string, string> By read.
 ---@field views? table<integer, string> The views that it has asked for and no reader has taken: their reads, by id.
----@field txn? holt.TxnRun|false The transaction whose body waits for a reply.
+---@field body? function|false The body of a transaction, while it waits for a reply.
+---@field txn? holt.TxnRun|false That transaction.
 ---@field has_met_turn? boolean It has read a key whose updates take turns.
 ---@field failure? holt.Error It has ended: `contended` if the function can run again.
 
@@ -101,7 +102,8 @@ end
 local function come_back(snapshot, has_returned, ...)
   core.forbid_waits(true)
   current = snapshot
-  direct_reads.txn = snapshot.txn
+  isolation.body = snapshot.body
+  isolation.txn = snapshot.txn
   local first, err = ...
   if not has_returned then
     error(first, 0)
@@ -131,8 +133,10 @@ function M.ask(target, name, ...)
   end
   local deadline = snapshot.series.deadline
   current = nil
-  snapshot.txn = direct_reads.txn
-  direct_reads.txn = false
+  snapshot.body = isolation.body
+  snapshot.txn = isolation.txn
+  isolation.body = false
+  isolation.txn = false
   core.forbid_waits(false)
   return come_back(snapshot, pcall(call, target, deadline and math.max(0, deadline - core.now()) or timeout, name, ...))
 end
@@ -330,7 +334,8 @@ local function conclude(snapshot, outer, thread, is_resumed, mark, has_returned,
     spare.thread, limits[thread] = thread, nil
   else
     coroutine.close(thread)
-    direct_reads.txn = false
+    isolation.body = false
+    isolation.txn = false
   end
   core.forbid_waits(false)
   current = outer

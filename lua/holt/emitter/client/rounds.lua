@@ -14,7 +14,6 @@ local errors = require("holt.errors")
 local reports = require("holt.emitter.reports")
 local send_queue = require("holt.emitter.send_queue")
 local sending = require("holt.emitter.sending")
-local snapshots = require("holt.backend.client.snapshot")
 local subscriptions = require("holt.emitter.subscriptions")
 local trace = require("holt.trace")
 local write_order = require("holt.emitter.client.write_order")
@@ -78,7 +77,6 @@ end
 ---@param self holt.SharedEmitter
 ---@param event string
 ---@param receivers holt.Receivers
----@return holt.EventLease
 local function take_lease(self, event, receivers)
   leases[self] = leases[self] or {}
   local lease = leases[self][event]
@@ -88,7 +86,6 @@ local function take_lease(self, event, receivers)
   end
   lease.receivers = receivers
   lease.room = 0
-  return lease
 end
 
 --- Rounds --------------------------------------------------------------------------------------------------------------
@@ -270,7 +267,6 @@ function M.notify(self, event, bytes)
   if lease and has_room(lease, size) and will_run_soon(self.node) then
     return notify_under(lease, bytes, size)
   end
-  local may_wait = not snapshots.of(self.node) -- In the body of a transaction only a question can wait.
   local before = last_rounds[self.node]
   local receivers, err = subscriptions.receivers(self, event, lease and lease.receivers) -- It comes first: an outage costs one timeout.
   if not receivers then
@@ -278,18 +274,15 @@ function M.notify(self, event, bytes)
   elseif not receivers[1] then
     return false
   elseif not self.closed then
-    lease = take_lease(self, event, receivers)
+    take_lease(self, event, receivers)
   end
-  if lease and not may_wait and last_rounds[self.node] then
-    return notify_under(lease, bytes, size)
-  end
-  if before and may_wait then
+  if before then
     before.over:wait()
   end
   local has_receivers, problem = sending.notify_all(self, receivers, event, bytes)
   local write_hold <close> = write_order.hold(self.node)
   write_hold:extend(receivers)
-  if may_wait and not core.current() then
+  if not core.current() then
     core.sleep(0) -- This turn sends the event. The main thread of plain Lua may end without another one.
   end
   if not has_receivers then
@@ -301,7 +294,7 @@ end
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
 function M.publish(self, event, bytes)
   local timeout = self._skips_absent and core.caller_time_left() or self._time_limit or nil
-  if not snapshots.of(self.node) and not M.await_rounds(self.node, timeout) then
+  if not M.await_rounds(self.node, timeout) then
     local text = "emitter:publish: '%s' was not sent before the deadline of the request, because earlier events of notify still wait"
     return nil, errors.new("timeout", text:format(event), { may_have_run = false })
   end

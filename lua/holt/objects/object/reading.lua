@@ -3,9 +3,11 @@
 -- - A read is *fresh* unless the call or its handle says `stale`. The backend knows what that takes: see its `read_fresh`.
 -- - A read that fails raises its error, unless the call says `try`.
 -- - The readers of `core` do neither. holt's housekeeping uses them, or a handle from `M.own`, or the options `M.OWN_READ`.
+-- - Only these may read in the body of a transaction: see holt.objects.object.isolation.
 -- @module holt.objects.object.reading
 local core = require("holt.core")
 local errors = require("holt.errors")
+local isolation = require("holt.objects.object.isolation")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 
@@ -130,6 +132,9 @@ end
 ---@return any ...
 function M.read_composed(self, method, opts, read, ...)
   M.check_freshness(self.kind, method, opts)
+  if isolation.body and not self.is_own and opts ~= M.OWN_READ then
+    isolation.check_read(self, method)
+  end
   if is_stale(self, opts) or self.closed then
     return M.conclude(self, opts, read(...))
   end

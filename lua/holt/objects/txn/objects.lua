@@ -19,14 +19,13 @@ local READING = lists.set({ "get", "entry", "insert", "remove", "peek", "pop", "
 ---@field series holt.TxnSeries
 ---@field draft any Its holt.Draft; false once the body has ended.
 ---@field results? table What the body has returned, packed; nil if that is nothing.
----@field _wrapped? function The caller's body, if a simulation has put a function around it.
+---@field _wrapped? function The caller's body, if an owner, a workflow or a simulation has put a function around it.
 ---@field revision? integer
 ---@field abortion? any The error of `t:abort`.
 ---@field unready? any What the body must wait for: a handle whose option `initial` has not taken effect, a turn, or the node's lease.
 ---@field _last_lease? integer The fence of the lease that the body has used last, which has a condition already.
 ---@field _raised? any What the body has raised, at `_traceback`.
 ---@field _traceback? string
----@field _direct_reads? table<holt.Box, table<string, string>> The script's line for each key that it has read without `t`.
 ---@field _conflict? holt.TxnConflict Why its commit was refused.
 ---@field _turn? holt.UpdateTurn An update waits for it after a conflict.
 ---@field sizes? table<integer, integer> By place, the stored sizes of the objects that must not change.

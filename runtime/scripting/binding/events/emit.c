@@ -169,7 +169,7 @@ static int end_emit(lua_State *L, struct lua_node *node, int status, size_t len,
 }
 
 /* The body of a transaction may run again, and would repeat what it sends. Waits are forbidden there, so only
- * then is Lua asked whether to warn. */
+ * then is Lua asked whether to refuse the call. */
 #define ON_SEND "holt.on_unblockable_send"
 
 static void report_send(lua_State *L, const char *call) {

@@ -45,8 +45,10 @@ static int l_object_get(lua_State *L) {
 }
 
 /* Whether a read may take the fast path. That never waits, and declines on any failure, so that Lua repeats
- * the read on the general path, which reports the error. */
+ * the read on the general path, which reports the error. It also declines where waits are forbidden,
+ * because the general path refuses a direct read in the body of a transaction. */
 static bool may_read_at_once(const struct lua_object *object) {
+  if (holt_wait_is_forbidden(object->node->script)) return false;
   struct holt_cluster *member = object->node->member;
   return member != NULL && holt_freshness_of(member) == HOLT_FRESH;
 }

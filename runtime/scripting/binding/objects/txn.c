@@ -288,29 +288,6 @@ static int l_find(lua_State *L) {
   return 3;
 }
 
-/* find_blind_write(box, keys) -> the value in `keys` of a key that is written without a condition | nothing.
- * A scan counts as a read of all keys. */
-static int l_find_blind_write(lua_State *L) {
-  const struct draft *draft = &holt__txn_check(L)->draft;
-  int object = holt__draft_find(draft, holt__check_object(L, 2));
-  luaL_checktype(L, 3, LUA_TTABLE);
-  for (size_t i = 0; i < draft->condition_count; i++) {
-    const struct draft_condition *condition = &draft->conditions[i];
-    if (condition->object != object) continue;
-    if (condition->type == HOLT_IF_UNCHANGED || condition->type == HOLT_IF_RANGE) return 0;
-    holt__push_buf(L, holt__draft_bytes(draft, condition->bytes));
-    lua_pushnil(L);
-    lua_rawset(L, 3);
-  }
-  for (size_t i = 0; i < draft->op_count; i++) {
-    if (draft->ops[i].object != object) continue;
-    holt__push_buf(L, holt__draft_bytes(draft, draft->ops[i].key));
-    if (lua_rawget(L, 3) != LUA_TNIL) return 1;
-    lua_pop(L, 1);
-  }
-  return 0;
-}
-
 /* writes(place) -> is_cleared, the set of written keys | nil, their values */
 static int l_writes(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
@@ -517,7 +494,6 @@ const luaL_Reg holt__txn_building[] = {{"enter", l_enter},
                                        {"conflict", l_conflict},
                                        {"has_write", l_has_write},
                                        {"find", l_find},
-                                       {"find_blind_write", l_find_blind_write},
                                        {"writes", l_writes},
                                        {"set", l_set},
                                        {"keep_ttl", l_keep_ttl},

@@ -170,9 +170,11 @@ local function call_txn(run, call, record)
   local outcome, why
   local ok, err, abortion = writes.insist(run, function(t)
     outcome = "done" -- An abort by the body leaves this function.
+    local txn_run = t --[[@as holt.TxnRun]]
+    txn_run._wrapped = call.f
     keys.note_caller(t, run, call.name)
     local argument = step_argument.new(run, call, 2)
-    local op_count = (t --[[@as holt.TxnRun]]).draft:op_count()
+    local op_count = txn_run.draft:op_count()
     outcome, why = fill(run, call, record, check_answer(t, call, op_count, call_with(call.f, argument, t)))
     if outcome ~= "done" then
       t:abort(why)
