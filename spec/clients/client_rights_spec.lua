@@ -341,6 +341,21 @@ describe("a client that may use only some queues", function()
     assert.same({ "mail", 1 }, { listed.name, listed.dead })
   end)
 
+  it("keeps the runs of a schedule apart by the right to the map of schedules #slow", function()
+    local hub = start_hub()
+    local script = [[node:every({ interval = 1, id = "report" }, function()
+      has_run = true
+      holt.sleep(1000)
+    end)]]
+    local first = start("first", hub, script, keys("issue", "first", "use shop", "write holt.schedules"))
+    first:wait_for("has_run")
+    local second = start("second", hub, script, keys("issue", "second", "use shop", "write holt.schedules"))
+    local beat = "node:map('holt.schedules'):get('report').running[1].beat"
+    local since = second:eval(beat)
+    second:wait_for(("%s > %d"):format(beat, since))
+    assert.is_nil(second:eval("has_run"))
+  end)
+
   it("runs a schedule with retry by the right to the schedule's queue", function()
     local hub = start_hub()
     local cron = start("cron", hub, [[node:every({ interval = 1, id = "report", retry = true }, function() has_run = true end)]],

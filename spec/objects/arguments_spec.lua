@@ -151,7 +151,7 @@ describe("a call of the shared objects", function()
     ["t:add: it takes no"] = function() node:txn(function(t) t:add(node:counter("c"), 1, {}) end) end,
     ["t:set: it takes no"] = function() node:txn(function(t) t:set(node:counter("c"), 1, {}) end) end,
     ["call t:abort"] = function() assert(node:txn(function(t) t:set(node:map("m"), 1, 1) return false, "sold out" end)) end,
-    ["node:every: it takes no"] = function() node:every({ interval = 3600, id = "early" }, nothing, { limit = 2 }):close() end,
+    ["node:every: it takes no"] = function() node:every({ interval = 3600, id = "early" }, nothing, nil, 2):close() end,
     ["call update_meta"] = function()
       for meta = 1, 2 do node:emitter("e"):subscribe("fire", function() end, { meta = meta }) end
     end,

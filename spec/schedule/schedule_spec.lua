@@ -141,6 +141,23 @@ describe("a schedule", function()
     assert.is_false(schedule:close())
   end)
 
+  it("takes its options before the function, after it, or in both places", function()
+    local node <close> = holt.node({ transport = "memory" })
+    local object = setmetatable({}, { __call = print })
+    local STEP = 1000003
+    for _, f in ipairs({ print, object }) do
+      for _, schedule in ipairs({
+        node:every(f, { interval = STEP, id = "given" }),
+        node:every({ interval = STEP }, f, { id = "given" }),
+        node:every(nil, f, { interval = STEP, id = "given" }),
+        (node:every(nil, { interval = STEP }, f, { id = "given" })),
+      }) do
+        assert.same({ "given", 0 }, { schedule.id, schedule:next() % STEP })
+      end
+      assert.equal("00:00", os.date("!%R", node:every("0 9 * * *", f, { zone = "Asia/Tokyo" }):next()))
+    end
+  end)
+
   it("refuses what makes no sense, in words", function()
     local node <close> = holt.node({ transport = "memory" })
     for words, try in pairs({
@@ -155,6 +172,12 @@ describe("a schedule", function()
       end,
       ["expected a function"] = function()
         node:every("@daily", {})
+      end,
+      ["zome"] = function()
+        node:every("@daily", print, { zome = "utc" })
+      end,
+      ["option 'interval' stands both before and after"] = function()
+        node:every({ interval = 1 }, print, { interval = 2 })
       end,
       ["option 'missed' is"] = function()
         node:every("@daily", { missed = "twice" }, print)

@@ -240,17 +240,158 @@ describe("a run of a schedule", function()
     end)
   end
 
-  test.sim("is reported although later runs have overlapped it", TRIO, function(s)
+  test.sim("is reported within minutes after many heartbeats, although later runs have followed it", TRIO, function(s)
     s:ready()
     s:eval("c1", "plan(nil, { id = 'poll', interval = 10 }, 600)")
     s:wait_until("a run", function() return s:eval("c1", "#dues == 1") end)
     local due = s:eval("c1", "dues[1]")
     s:eval("n1", "plan(nil, { id = 'poll', interval = 10 })")
-    s:run(25)
+    s:run(45)
     s:crash("c1")
-    s:run(120)
+    s:run(150)
     assert.same({ os.date("!%T", due) }, warnings(s))
     assert.same({ [10] = true }, lists.set(gaps(s:eval("n1", "dues"))))
+  end)
+end)
+
+describe("the runs of a schedule at several nodes", function()
+  -- `plan(options, seconds)` prints the start and the end of each run, by the cluster's time.
+  local SCRIPT = [[
+    holt = require("holt")
+    node = holt.node { cluster = { members = 3 } }
+    function plan(options, seconds)
+      schedule = node:every(options, function(due)
+        is_running = true
+        print(("run %d begins at %.3f"):format(due, node:time()))
+        holt.sleep(seconds)
+        print(("run %d ends at %.3f"):format(due, node:time()))
+        is_running = false
+      end)
+    end]]
+  local NAMES = { "n1", "n2", "n3", "c1" }
+
+  -- Each of `names` plans the schedule; the scenario gets the node of the first run.
+  local function play(title, names, options, seconds, scenario)
+    it(title, function()
+      test.sim(title, { script = test.write("runs.lua", SCRIPT), nodes = 3, clients = 1, seeds = 1 }, function(s)
+        s:ready()
+        for _, name in ipairs(names) do
+          s:eval(name, "plan(...)", tables.merged({ id = "sweep" }, options), seconds)
+        end
+        local first
+        s:wait_until("a run", function()
+          first = lists.filter(names, function(name) return s:eval(name, "is_running") end)[1]
+          return first
+        end, 2 * options.interval + 5)
+        scenario(s, first)
+      end)
+    end)
+  end
+
+  local function runs_of(s)
+    local runs = {}
+    for _, name in ipairs(NAMES) do
+      for due, time in s:output(name):gmatch("run (%d+) begins at (%S+)") do
+        local ends = s:output(name):match("run " .. due .. " ends at (%S+)")
+        runs[#runs + 1] = { node = name, due = tonumber(due), begins = tonumber(time), ends = tonumber(ends) }
+      end
+    end
+    return tables.sort_by(runs, "begins")
+  end
+
+  -- Each run begins when the one before has ended, and at most `delay` seconds later.
+  local function assert_in_turn(runs, count, delay)
+    assert.is_true(#runs >= count, #runs)
+    for i = 2, #runs do
+      local pause = runs[i].begins - runs[i - 1].ends
+      assert.is_true(pause >= 0 and pause <= delay, pause)
+    end
+  end
+
+  for how, seconds in pairs({ ["a little"] = 2.5, ["by many heartbeats #slow"] = 35 }) do
+    play("do not overlap if each outlasts the interval " .. how, NAMES, { interval = 1 }, seconds, function(s, first)
+      s:run(3 * seconds)
+      assert_in_turn(runs_of(s), 3, 0.5)
+      assert.matches("no node starts another run until then.*jobs run side by side", s:output(first))
+    end)
+  end
+
+  play("do not overlap while they catch up on every due time #slow", NAMES, { interval = 1, missed = "all" }, 12, function(s)
+    s:run(50)
+    local runs = runs_of(s)
+    assert_in_turn(runs, 4, 0.5)
+    assert.same({ [1] = true }, lists.set(gaps(lists.map(runs, function(run) return run.due end))))
+  end)
+
+  play("do not overlap when the leader changes", { "n1", "n2", "n3" }, { interval = 1, leader = true }, 15, function(s, first)
+    local successor = first == "n1" and "n2" or "n1"
+    s:eval(first, "assert(node:transfer(...))", successor)
+    s:run(20)
+    local runs = runs_of(s)
+    assert_in_turn(runs, 2, 2)
+    assert.equal(successor, runs[2].node)
+  end)
+
+  play("do not overlap if a node closes its schedule and opens it again", { "n1" }, { interval = 1 }, 15, function(s)
+    s:eval("n1", "schedule:close() plan({ id = 'sweep', interval = 1 }, 15)")
+    s:run(20)
+    assert_in_turn(runs_of(s), 2, 2)
+  end)
+
+  play("do not overlap when a node restarts meanwhile #slow", { "n1" }, { interval = 1 }, 40, function(s)
+    s:run(15)
+    s:restart("n2")
+    s:ready()
+    s:eval("n2", "plan({ id = 'sweep', interval = 1 }, 40)")
+    s:run(30)
+    assert_in_turn(runs_of(s), 2, 0.5)
+  end)
+
+  play("go on at another node with a due time that a long run has delayed #slow", NAMES, { interval = 200 }, 290, function(s, first)
+    s:eval(first, "schedule:close()")
+    s:run(310)
+    local runs = runs_of(s)
+    assert_in_turn(runs, 2, 10)
+    assert.equal(200, runs[2].due - runs[1].due)
+  end)
+
+  play("go on within 10 s of a crash, and warn of the skipped due times", NAMES, { interval = 1 }, 600, function(s, first)
+    s:run(5)
+    local crashed_at = s:eval(first, "node:time()")
+    s:crash(first)
+    s:run(12)
+    local runs = runs_of(s)
+    assert.equal(2, #runs)
+    assert.is_true(runs[2].begins - crashed_at <= 10.5, runs[2].begins - crashed_at)
+    assert.matches("'sweep' skips the runs", s:output(runs[2].node))
+  end)
+
+  play("lose no due time to a crash long before it #slow", NAMES, { interval = 60 }, 600, function(s, first)
+    s:crash(first)
+    s:run(75)
+    local runs = runs_of(s)
+    assert.equal(60, runs[2].due - runs[1].due)
+    assert.is_true(runs[2].begins - runs[2].due <= 10.5)
+  end)
+
+  play("wait 10 s at most for a heartbeat that a wrong clock has dated", NAMES, { interval = 1 }, 600, function(s, first)
+    local other = first == "n1" and "n2" or "n1"
+    s:crash(first)
+    s:eval(other, [[assert(node:map("holt.schedules"):update("sweep", function(entry)
+      entry.running[1].beat = os.time() + 86400
+      return entry
+    end))]])
+    local changed_at = s:eval(other, "node:time()")
+    s:run(15)
+    local waited = runs_of(s)[2].begins - changed_at
+    assert.is_true(waited >= 10 and waited <= 12, waited)
+  end)
+
+  play("send no heartbeat before the next due time", { "n1" }, { interval = 60 }, 25, function(s)
+    local revision = "return node:map('holt.schedules'):entry('sweep').revision"
+    local claimed = s:eval("n1", revision)
+    s:run(20)
+    assert.equal(claimed, s:eval("n1", revision))
   end)
 end)
 
@@ -275,8 +416,6 @@ describe("a schedule", function()
       node:every("@daily", { id = "once" }, print)
       node:every("@daily", { id = "closed" }, print):close()
       node:every("@daily", { id = "closed" }, print)
-      node:every("@daily", { id = "twice" }, print)
-      node:every("@hourly", { id = "twice" }, print)
       node:every("*/90 * * * *", { id = "step" }, print)
       print("end of the script")]] })
     member:wait_output("end of the script")
@@ -286,7 +425,28 @@ describe("a schedule", function()
     for line, id in member:output():gmatch("%.lua:(%d+): schedule '(%a+)'") do
       warned[#warned + 1] = line .. " " .. id
     end
-    assert.same({ "6 twice", "7 step", "6 twice", "7 step" }, warned)
+    assert.same({ "5 step", "5 step" }, warned)
+  end)
+
+  it("with the id of an open one fails a start and a reload, and only warns in a handler", function()
+    local once = [[
+      node = require("holt").node { cluster = { members = 1 } }
+      node:every({ interval = 1, id = "nightly" }, function(due) last = due end)
+      node:serve("ensure", function() return node:every("@daily", { id = "sweep" }, print).id end)
+    ]]
+    local twice = test.write("twice.lua", once .. 'node:every("@hourly", { id = "nightly" }, print)')
+    local REFUSAL = ".lua:4: node:every: another open schedule of this node has the id 'nightly'"
+    local program = test.holt({ "run", twice })
+    assert.equal(1, program:wait())
+    assert.matches(REFUSAL, program:output(), 1, true)
+    test.sim("a repeated id", { script = test.write("once.lua", once), nodes = 1, seeds = 1, errors = "ignore" }, function(s)
+      s:ready()
+      assert.matches(REFUSAL, tostring(select(2, s:reload("n1", { script = twice }))), 1, true)
+      s:run(5)
+      assert.is_true(s:eval(1, "os.time() - last <= 1"))
+      assert.same({ "sweep", "sweep" }, s:eval(1, "return { node:call('ensure'), (node:call('ensure')) }"))
+      assert.same({ "sweep" }, lists.matches(s:output(1), "schedule '(%a+)': another schedule of this node has the same id"))
+    end)
   end)
 
   it("outside a cluster warns of `missed`, and runs no due time twice across a slow reload", function()

@@ -48,6 +48,17 @@ describe("a kept module", function()
     end)
   end)
 
+  it("fails a reload that repeats the id of its schedule, also before the require", function()
+    local every = "node:every('@daily', { id = 'nightly' }, print) "
+    play("require 'cron'", { cron = every }, function(_, reload)
+      assert.same({}, reload())
+      for _, code in ipairs({ "require 'cron' " .. every, every .. "require 'cron'" }) do
+        assert.matches("has the id 'nightly'", tostring(select(2, reload(code))))
+      end
+      assert.same({}, reload())
+    end)
+  end)
+
   for how, code in pairs({
     ["another kept module has required"] = "require 'outer'",
     ["a task has required"] = "holt.go(function() holt.sleep(0.1) require 'lobby' end)",

@@ -18,6 +18,8 @@ queue:work({ workers = 2 }, send):close()
 node:every("@daily", print)
 node:every("@daily", { id = "daily" }, print)
 node:every({ id = "often", interval = 60 }, print)
+node:every("@daily", print, { id = "last" })
+node:every(print, { id = "first", interval = 60 })
 
 local web = node:http { listen = ":0" }
 web:before(function()

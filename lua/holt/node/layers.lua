@@ -67,11 +67,11 @@ questions.register("schedules", "holt.schedule.backend.server")
 Node.remote_map = objects.opener("remote_map")
 
 ---Run `f(due)` once for each due time in the whole cluster: `node:every("0 3 * * *", { id = "nightly" }, f)`.
-function Node:every(text, opts, f)
+function Node:every(text, opts, f, last_opts)
   if type(self) ~= "table" or not self.cluster_settings then
     error("every is a method: call it with a colon, node:every(…)", 2)
   end
-  local schedule, err = require("holt.schedule").new(self, text, opts, f, 3)
+  local schedule, err = require("holt.schedule").new(self, 3, text, opts, f, last_opts)
   return schedule, err
 end
 

@@ -3,6 +3,7 @@
 -- - Due times depend only on the schedule, and come by the cluster's time of day.
 -- - A node claims a due time before it runs it: the shared map `holt.schedules` has the claims under the schedule's id (claims.lua),
 --   and an entry is replaced only if it is as the node has read it.
+-- - Runs do not overlap: a claim leaves a mark in the entry, and other nodes claim nothing while that is alive (unfinished.lua).
 -- - The node dies during a run: the due time is not run again, and a node warns of it (unfinished.lua). With `retry` the due time is
 --   a job of the queue `holt.schedule.ID`, which is tried again. The job is put before the claim, with the due time as its id, so it is
 --   neither lost between the two steps nor queued twice.
@@ -45,6 +46,9 @@ local AGAIN = 0.5 -- seconds after a failure
 local SAME = 0.05 -- seconds within which two clocks count as equal
 local END_WAIT = 1 -- seconds for which a stop waits for the cluster to store the end of a run
 local POSTPONE = 20 -- seconds for which the removal of a mark is left to this node's next claim
+-- A node that waits for the run of another reads the entry again after this share of the time that it has waited. A watch would send the
+-- claims of all schedules to every node, and the node of a run usually takes the next due time itself.
+local OVERRUN_POLL = 0.1
 local NEAR_CLAIMS = 4 -- A due time is near if it comes within the duration of so many claims.
 local ATTEMPTS = 10
 
@@ -78,6 +82,8 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field private owner any The run of the script that made it.
 ---@field private claimed? { entry: holt.Claims } Outside a cluster: its claims.
 ---@field private _marks? holt.RunMarks In a cluster.
+---@field private _delayed_at? number The cluster's time at which the run of another node has last delayed a claim.
+---@field private _claims_next? boolean This node has run last, and is going to claim the next due time.
 ---@field private ran? { from: integer, to: number } The due time and the end of the last run at this node.
 local Schedule = {}
 Schedule.__index = Schedule
@@ -206,7 +212,15 @@ local function last_of(self)
   return counts_from(position, since, now), now
 end
 
--- Claim the due time that runs next after `last`. True: only this node has claimed it. False: another node was faster.
+-- The first due time after `time`; infinity if none comes.
+---@param self holt.Schedule
+---@param time number
+---@return number
+local function due_after(self, time)
+  return cron.next(self.due, time, self.offset_of) or math.huge
+end
+
+-- Claim the due time that runs next after `last`. True: only this node has claimed it. False: another node was faster, or is running.
 local function claim(self, last, due)
   local leaves_gap = due - last > claims.NEAR and cron.next(self.due, last, self.offset_of) ~= due
   local claimed = claims.add(self.found, leaves_gap and due or last + 1, due)
@@ -231,7 +245,7 @@ local function claim(self, last, due)
     self.found = claimed
   elseif done == false and unfinished.differ_in_marks(self.found, err) then
     self.found = err -- After `false` this is the current entry.
-    return claim(self, last, due)
+    return self._marks:alive_for(self.found) == 0 and claim(self, last, due)
   elseif done == nil then
     core.log("warn", ("%s: schedule '%s': the run that was due at %s is skipped here, because this node could not claim it: %s"):format(
       self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", due), tostring(err)))
@@ -257,8 +271,8 @@ local function watch_run(self, own, due, gate)
     else
       own.overrun = own.overrun + 1
       if own.overrun == 1 and log_limit.is_due(self, "overrun") then
-        local text = "%s: schedule '%s' is due again, but its run of %s has not ended, and this node starts no other until then; "
-          .. "holt tasks shows where it waits"
+        local text = "%s: schedule '%s' is due again, but its run of %s has not ended, and no node starts another run until then; "
+          .. "holt tasks shows where it waits. If runs must overlap, let the function put a job: jobs run side by side"
         core.log("warn", text:format(self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", due)))
       end
       following = self:next()
@@ -286,6 +300,13 @@ local function call_traced(self, due)
   end)
 end
 
+-- This node does not claim the next due time, so the mark of its last run must not wait for that claim: it would delay other nodes.
+---@param self holt.Schedule
+local function stop_postponing(self)
+  self._claims_next = false
+  self.run_ended:wake_all()
+end
+
 -- Keep the mark of a run until the result is closed. Its removal counts as work for a moment, so that a stop waits for it.
 -- A write shortly before a due time would delay its claim. So the removal is then left to this node's next claim, where it costs nothing.
 local function keep_mark(self, due, claim_seconds)
@@ -297,12 +318,15 @@ local function keep_mark(self, due, claim_seconds)
   local function await_removal(own)
     own.current = core.current()
     local _ <close> = defer(function() end_run(self, own) end)
-    self.run_ended:wait_until(function() return self.is_closed or not unfinished.find(self.found, due) end, own.postponed_until)
+    self.run_ended:wait_until(function()
+      local may_claim = self._claims_next and not self.is_closed
+      return not may_claim or not unfinished.find(self.found, due)
+    end, own.postponed_until)
     may_remove:open()
     removed:wait(END_WAIT)
   end
   return defer(function()
-    local left = (cron.next(self.due, due, self.offset_of) or math.huge) - clock.now(self.node)
+    local left = due_after(self, due) - clock.now(self.node)
     local own = { current = core.current(), is_removal = true, postponed_until = core.now() }
     if left < NEAR_CLAIMS * claim_seconds then
       own.postponed_until = core.now() + POSTPONE
@@ -317,6 +341,7 @@ end
 -- Run in a separate task: its errors are reported, and it continues if this node loses leadership.
 local function run(self, due, claim_seconds)
   local ended = core.gate()
+  self._claims_next = true
   core.name_task(core.go(function()
     local own = { current = core.current(), cancel = core.canceler(), overrun = 0 }
     local _ <close> = defer(function()
@@ -370,6 +395,7 @@ local function pending(self, last, now)
   end
   local ran = self.ran -- a due time that came during a run of this node is late only from the end of that run
   local waiting_since = ran and newest > ran.from and math.max(newest, ran.to) or newest
+  waiting_since = math.max(waiting_since, self._delayed_at or waiting_since) -- The same holds for the run of another node.
   if self.missed == "skip" and now - waiting_since > LATE then
     warn_of_missed(self, last)
     return {}
@@ -427,6 +453,27 @@ local function catch_up(self, last, now)
   return true
 end
 
+-- Run the due times after `last`, unless the run of another node delays them. Returns the seconds until the entry is read again.
+---@param self holt.Schedule
+---@param last integer
+---@param now number
+---@return number
+local function advance(self, last, now)
+  local overdue = now - due_after(self, last)
+  local alive_for = 0
+  if self._marks and overdue >= 0 then
+    alive_for = self._marks:alive_for(self.found)
+  end
+  if alive_for > 0 then
+    self._delayed_at = now
+    stop_postponing(self)
+    return math.min(alive_for, math.max(AGAIN, overdue * OVERRUN_POLL))
+  elseif catch_up(self, last, now) then
+    return due_after(self, now) - clock.now(self.node) -- The due time after `now` may have passed meanwhile.
+  end
+  return AGAIN
+end
+
 local function has_run(self)
   for own in pairs(self.runs) do
     if not own.is_removal then
@@ -444,20 +491,22 @@ local function serve(self)
   local context = { role = "work", scope = self.owner }
   local workers = self.queue and not self.is_closed and scope.within(context, self.queue.work, self.queue, self.f)
   local _ <close> = defer(function()
+    stop_postponing(self)
     if workers then
       core.go_quiet(workers.close, workers) -- close waits for a run under way
     end
   end)
   while not self.is_closed and self.node:is_open() do
-    local pause, last, now = AGAIN, last_of(self)
+    local last, now = last_of(self)
     local review_at = math.huge
     if self._marks then
       review_at = self._marks:review(last and self.found)
     end
-    if last and catch_up(self, last, now) then -- the due time after `now` may have passed meanwhile
-      pause = math.max(0.01, (cron.next(self.due, now, self.offset_of) or math.huge) - clock.now(self.node))
+    local pause = AGAIN
+    if last and now then
+      pause = advance(self, last, now)
     end
-    core.doze(LOOK, math.min(pause, math.max(0.01, review_at - core.now())), self.gate)
+    core.doze(LOOK, math.max(0.01, math.min(pause, review_at - core.now())), self.gate)
   end
 end
 
@@ -482,20 +531,37 @@ local function inherit(self, namesakes)
   return { entry = { due = began_at(self), plan = self.plan, is_new = true } }
 end
 
--- True if the same run of the script has an open schedule with this id, which competes for the same due times.
+-- Whether the node has another open schedule with this id, which no reload separates from this one. In a cluster both would compete for
+-- the same due times.
+---@param self holt.Schedule
+---@return boolean
+local function has_twin(self)
+  local by_id = opened[self.node] or {}
+  for _, other in ipairs(by_id[self.id] or {}) do
+    if other ~= self and not replaces(self, other) and not replaces(other, self) then
+      return true
+    end
+  end
+  return false
+end
+
+-- A top level must not repeat an id. A handler may, to make sure that its schedule exists, and gets a warning.
+---@param self holt.Schedule
+local function refuse_twin(self)
+  if not self.is_closed and has_twin(self) then
+    arguments.refuse("node:every", "another open schedule of this node has the id '%s', and only one of them would run at a due time; "
+      .. "give each its own id, or close the other first", self.id)
+  end
+end
+
 local function register(self)
   local by_id = opened[self.node] or {}
-  local namesakes, is_twice = by_id[self.id] or {}, false
+  local namesakes = by_id[self.id] or {}
   opened[self.node], by_id[self.id] = by_id, namesakes
-  if self.map then
-    for _, other in ipairs(namesakes) do
-      is_twice = is_twice or not (replaces(self, other) or replaces(other, self))
-    end
-  else
+  if not self.map then
     self.claimed = inherit(self, namesakes)
   end
   namesakes[#namesakes + 1] = self
-  return is_twice
 end
 
 local function unregister(self)
@@ -569,6 +635,36 @@ function Schedule:__tostring()
   return ("holt.schedule (%s)"):format(self.id)
 end
 
+-- Sort the arguments of node:every. The text may be left out, and options may stand before the function, after it, or in both places.
+---@param first any
+---@param second any
+---@param third any
+---@param fourth any
+---@return any text
+---@return table options
+---@return any f
+local function sort_arguments(first, second, third, fourth)
+  local text, before, f, after = first, second, third, fourth
+  if callable.is(first) and not callable.is(second) then
+    text, before, f, after = nil, nil, first, second
+    options.surplus("node:every", third)
+  elseif type(first) == "table" then
+    text, before, f, after = nil, first, second, third
+    options.surplus("node:every", fourth)
+  elseif callable.is_handler_first(second, third) then
+    before, f, after = nil, second, third
+    options.surplus("node:every", fourth)
+  end
+  before = options.check("node:every", before, RULES)
+  after = options.check_trailing("node:every", after, RULES)
+  for _, name in ipairs(tables.keys(after)) do
+    if before[name] ~= nil then
+      arguments.refuse("node:every", "option '%s' stands both before and after the function; give it once", name)
+    end
+  end
+  return text, tables.merged(before, after), f
+end
+
 -- Parse the text and the options; an error points at the line of the script.
 local function due_of(text, given, level)
   local function refuse(format, ...)
@@ -604,7 +700,7 @@ local function zone_of(name, level)
 end
 
 -- Warn about what is valid but probably not meant.
-local function warn_of_slips(self, given, is_twice, level)
+local function warn_of_slips(self, given, level)
   local function warn(text)
     local place = debug.getinfo(level + 2, "Sl") or { short_src = "?", currentline = 0 }
     core.log("warn", ("%s:%d: schedule '%s': %s"):format(place.short_src, place.currentline, self.id, text))
@@ -615,7 +711,7 @@ local function warn_of_slips(self, given, is_twice, level)
   if given.leader and not self.node.backend.may_lead then
     warn("a client never leads, so with option 'leader' it never runs this schedule; remove the option, or run the schedule at the members")
   end
-  if is_twice then
+  if self.map and has_twin(self) then
     warn("another schedule of this node has the same id, and only one of them runs at a due time; give each its own id")
   end
   if self.missed ~= "skip" and not self.map then
@@ -685,21 +781,12 @@ end
 
 ---See node:every.
 ---@param node holt.Node
----@param text string|table|nil
----@param given table|function
----@param f function
 ---@param level integer
+---@param ... any The arguments of node:every.
 ---@return holt.Schedule|nil
 ---@return holt.Error? err
-function M.new(node, text, given, f, level)
-  if type(text) == "table" then -- node:every({ interval = 60 }, f)
-    options.surplus("node:every", f)
-    text, given, f = nil, text, given
-  elseif callable.is_handler_first(given, f) then
-    options.surplus("node:every", f)
-    given, f = nil, given
-  end
-  given = options.check("node:every", given, RULES)
+function M.new(node, level, ...)
+  local text, given, f = sort_arguments(...)
   f = arguments.callable("node:every", f, "a function to run")
   local due = due_of(text, given, level)
   local offset_of = zone_of(given.zone, level)
@@ -734,9 +821,13 @@ function M.new(node, text, given, f, level)
     gate = core.gate(),
     began = core.now(),
   }, Schedule)
+  if has_cluster and (scope.context() or {}).role == "top" then
+    refuse_twin(self)
+    scope.before_active(function() refuse_twin(self) end) -- A kept module with that id passes to a reload only at its `require`.
+  end
   if has_cluster then
     self.map = reading.own(node:map(MAP))
-    self._marks = unfinished.new(self.map, id)
+    self._marks = unfinished.new(self.map, id, function(time) return due_after(self, time) end)
     self.queue = given.retry and node:queue(QUEUE .. id, { attempts = ATTEMPTS, visibility = tonumber(given.retry) }) or nil
   end
   if self.queue then
@@ -744,7 +835,8 @@ function M.new(node, text, given, f, level)
   end
   self.record = self.queue and records.NONE or records.of(node, "schedule", self.id, f) -- With a queue its runs are jobs.
   records.add_backlog(self.record, self, backlog_of)
-  warn_of_slips(self, given, register(self), level)
+  register(self)
+  warn_of_slips(self, given, level)
   self.office = given.leader and offices.new(node, function()
     serve(self)
   end) or nil

@@ -1,11 +1,16 @@
---- Runs of a schedule without `retry` whose node has died. Such a run is not repeated, but a node of the schedule warns of it.
+--- The marks of the unfinished runs of a schedule without `retry`. They keep runs from overlapping, and tell of a run whose node has died.
+-- Such a run is not repeated, but a node of the schedule warns of it. A lock would need a permission that a node with rules may lack.
 --
 -- - The claim of a due time also adds a mark to the list `running` of the schedule's entry. The end of the run removes the mark,
 --   or else that node's next claim does.
--- - A long run renews its mark, at doubling intervals.
--- - A mark is lost if its renewal is overdue, or if it is of an earlier boot of this node. The node that removes it logs the warning.
--- - No time of day is compared: each node measures for how long it has seen a mark unchanged, while it could read the map.
+-- - No due time is claimed while the mark of another run is *alive*: until ALIVE seconds after that run's next due time, or after its
+--   last heartbeat, by the cluster's time. A run sends heartbeats only once its next due time has passed, so others cost no write.
+--   The clocks may have been set back, so a mark that stays unchanged delays a node for ALIVE seconds at most.
+-- - A long run also renews its mark, at doubling intervals. Heartbeats do not count as renewals, or they would delay the warning.
+-- - A mark is *lost* if its renewal is overdue, or if it is of an earlier boot of this node. The node that removes it logs the warning.
+--   For that no time of day is compared: each node measures for how long it has seen no renewal, while it could read the map.
 -- @module holt.schedule.unfinished
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -15,6 +20,8 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
+local ALIVE = 10 -- seconds
+local BEAT = 3 -- seconds between two heartbeats
 local RENEWAL_MIN, RENEWAL_MAX = 30, 3600 -- seconds
 local GRACE = 60 -- seconds by which a renewal may be late
 local AGAIN = 0.5 -- seconds after a failure
@@ -27,11 +34,15 @@ local WARNING = "%s: schedule '%s': the run that was due at %s may not have fini
 ---@field node string
 ---@field boot string
 ---@field renewals integer
+---@field beat? integer The cluster's time of the claim, or of the last heartbeat. A node of 0.9.0 writes none.
 
 ---What one schedule of a node knows of the marks.
 ---@class holt.RunMarks
 ---@field map holt.Map
 ---@field id string
+---@field next_due fun(due: integer): number The due time that follows this one.
+---@field last_run? integer The due time of this schedule's latest run.
+---@field unchanged_since table<string, number> When each mark has first delayed a claim, by its due time and heartbeat.
 ---@field waits table<string, { ends_at: number, is_grace?: true }> For the renewal of each mark, by its due time and renewals.
 ---@field kept table<integer, true> The due times of the marks that this schedule has yet to remove.
 local Marks = {}
@@ -59,6 +70,13 @@ local function interval_of(mark)
   return math.min(RENEWAL_MIN * 2 ^ mark.renewals, RENEWAL_MAX)
 end
 
+---@param mark holt.RunMark
+---@param node holt.Node
+---@return boolean
+local function is_of_former_boot(mark, node)
+  return mark.node == node.name and mark.boot ~= node.boot
+end
+
 ---@param entry holt.Claims
 ---@param marks holt.RunMark[]
 ---@return holt.Claims
@@ -82,7 +100,31 @@ end
 ---@param due integer
 ---@return holt.RunMark
 function Marks:new_mark(due)
-  return { due = due, node = self.map.node.name, boot = self.map.node.boot, renewals = 0 }
+  local node = self.map.node
+  return { due = due, node = node.name, boot = node.boot, renewals = 0, beat = math.floor(clock.now(node)) }
+end
+
+---For how long the marks of other runs stay alive without a further heartbeat. Call it only when a due time waits for its claim.
+---Another schedule of this node counts like another node: it may have been closed during its run.
+---@param found holt.Claims
+---@return number seconds 0: the due time may be claimed.
+function Marks:alive_for(found)
+  local node = self.map.node
+  local unchanged_since = {}
+  local longest = 0
+  for _, mark in ipairs(marks_of(found)) do
+    local is_own = mark.node == node.name and mark.due == self.last_run
+    if not is_own and not is_of_former_boot(mark, node) then
+      local beat = math.type(mark.beat) == "integer" and mark.beat or mark.due
+      local key = mark.due .. ":" .. beat
+      unchanged_since[key] = self.unchanged_since[key] or core.now()
+      local silence = clock.now(node) - math.max(self.next_due(mark.due), beat)
+      local unchanged_for = core.now() - unchanged_since[key]
+      longest = math.max(longest, ALIVE - math.max(silence, unchanged_for))
+    end
+  end
+  self.unchanged_since = unchanged_since
+  return longest
 end
 
 ---The marks of the entry that follows `found`, with which this node claims a run. Its earlier runs have ended by then.
@@ -98,7 +140,7 @@ end
 ---@param found any The entry, as far as the caller knows it.
 ---@param due integer
 ---@param renewed? holt.RunMark
----@return boolean|nil is_changed False: there is no such mark.
+---@return holt.Claims|false|nil written The new entry. False: there is no such mark.
 ---@return holt.Error? err
 function Marks:replace(found, due, renewed)
   local old = M.find(found, due)
@@ -106,34 +148,51 @@ function Marks:replace(found, due, renewed)
     return false
   end
   local others = lists.filter(marks_of(found), function(mark) return mark ~= old end)
-  local done, current = self.map:update_if(self.id, with_marks(found, lists.joined(others, { renewed })), found)
+  local entry = with_marks(found, lists.joined(others, { renewed }))
+  local done, current = self.map:update_if(self.id, entry, found)
   if done == false then
     return self:replace(current, due, renewed)
+  elseif not done then
+    return nil, current
   end
-  return done, not done and current or nil
+  return entry
 end
 
----Renew the mark of a run until `ended` opens, and then remove it.
+---Renew the mark of a run and send its heartbeats until `ended` opens, and then remove it.
 ---@param known fun(): holt.Claims Gives the entry as the schedule has last seen it.
 ---@param due integer
 ---@param ended holt.Gate
 function Marks:keep(known, due, ended)
   self.kept[due] = true
+  self.last_run = due
   local _ <close> = defer(function() self.kept[due] = nil end)
   local _ <close> = quota.use_reserve()
+  local node = self.map.node
   local mark = self:new_mark(due)
-  local pause = interval_of(mark)
-  while self.map.node:is_open() do
+  local renew_at = core.now() + interval_of(mark)
+  local overrun_at = math.huge
+  local sent_at = core.now()
+  local latest = nil -- The entry of the last heartbeat or renewal. The schedule reads no newer one during its run.
+  while node:is_open() do
+    overrun_at = math.min(overrun_at, core.now() + self.next_due(due) - clock.now(node)) -- The clocks may have been set either way.
+    local beat_at = math.max(overrun_at, sent_at) + BEAT
+    local is_renewal = renew_at <= beat_at
     local renewed = nil
-    if not ended:wait(pause) then
-      renewed = tables.merged(mark, { renewals = mark.renewals + 1 })
+    if not ended:wait(math.max(0, math.min(renew_at, beat_at) - core.now())) then
+      renewed = self:new_mark(due)
+      renewed.renewals = mark.renewals + (is_renewal and 1 or 0)
     end
-    local is_changed, err = self:replace(known(), due, renewed)
-    if is_changed and renewed then
-      mark, pause = renewed, interval_of(renewed)
+    local began = core.now()
+    local written, err = self:replace(latest or known(), due, renewed)
+    if written and renewed then
+      mark = renewed
+      latest = written
+      sent_at = began
+      if is_renewal then
+        renew_at = core.now() + interval_of(mark)
+      end
     elseif errors.is_transient(err, "full") then
       core.sleep(AGAIN)
-      pause = 0
     else
       return
     end
@@ -152,8 +211,7 @@ function Marks:review(found)
     if wait.ends_at <= now and not wait.is_grace then -- The grace begins only now, since both nodes may have been suspended.
       wait = { ends_at = now + GRACE, is_grace = true }
     end
-    local is_of_former_boot = mark.node == node.name and mark.boot ~= node.boot
-    if is_of_former_boot or #marks - i >= MARKS_MAX then
+    if is_of_former_boot(mark, node) or #marks - i >= MARKS_MAX then
       wait = { ends_at = now, is_grace = true }
     end
     waits[key], again_at = wait, math.min(again_at, wait.ends_at)
@@ -172,9 +230,10 @@ end
 
 ---@param map holt.Map
 ---@param id string
+---@param next_due fun(due: integer): number
 ---@return holt.RunMarks
-function M.new(map, id)
-  return setmetatable({ map = map, id = id, waits = {}, kept = {} }, Marks)
+function M.new(map, id, next_due)
+  return setmetatable({ map = map, id = id, next_due = next_due, unchanged_since = {}, waits = {}, kept = {} }, Marks)
 end
 
 return M
