@@ -81,7 +81,7 @@ target_compile_definitions(holt_binding PRIVATE HOLT_VERSION="${PROJECT_VERSION}
 # --- Lua modules, carried inside the binary ----------------------------------------------------------------------
 set(PRECOMPILE "") # A cross build carries only the sources: bytecode depends on the machine.
 if(NOT CMAKE_CROSSCOMPILING)
-  add_executable(holt_precompile scripts/cmake/precompile.c runtime/scripting/script/loop_repair.c)
+  add_executable(holt_precompile scripts/cmake/precompile.c runtime/scripting/script/chunk_repair.c)
   target_include_directories(holt_precompile PRIVATE runtime)
   target_link_libraries(holt_precompile PRIVATE holt_lua_headers ${LUA_INSIDE} m dl)
   target_compile_options(holt_precompile PRIVATE -fno-sanitize=all -fno-lto)

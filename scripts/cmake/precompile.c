@@ -12,7 +12,7 @@
 #include <lauxlib.h>
 #include <lua.h>
 
-#include "scripting/script/loop_repair.h"
+#include "scripting/script/chunk_repair.h"
 
 struct input {
   FILE *file;
@@ -46,7 +46,7 @@ static bool compile(lua_State *L, const char *path, const char *name) {
   else if (rc != LUA_OK)
     fprintf(stderr, "%s\n", lua_tostring(L, -1));
   else
-    holt_lua_repair_loops(L);
+    holt_lua_repair_chunk(L);
   return is_read && rc == LUA_OK;
 }
 

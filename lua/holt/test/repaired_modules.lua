@@ -1,4 +1,4 @@
---- Specs run in plain Lua, whose `require` does not call holt's `load`, and so skips the repair of miscompiled loops.
+--- Specs run in plain Lua, whose `require` does not call holt's `load`, and so skips the repair of miscompiled code.
 -- @module holt.test.repaired_modules
 local M = {}
 

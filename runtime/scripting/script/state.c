@@ -8,8 +8,8 @@
 #include "base/cold.h"
 #include "base/mem.h"
 #include "env/memory.h"
+#include "scripting/script/chunk_repair.h"
 #include "scripting/script/coverage.h"
-#include "scripting/script/loop_repair.h"
 #include "scripting/script/script_impl.h"
 #include "scripting/script/shapes.h"
 #include "scripting/script/texts.h"
@@ -123,8 +123,9 @@ static int l_load_plainly(lua_State *L) {
   for (int i = 1; i <= count; i++) lua_pushvalue(L, i);
   int status = lua_pcall(L, count, LUA_MULTRET, 0);
   if (status == LUA_OK) {
-    if (lua_isfunction(L, -1)) holt_lua_repair_loops(L);
-    return lua_gettop(L) - count;
+    int results = lua_gettop(L) - count;
+    if (results == 1) holt_lua_repair_chunk(L); /* A failure is nil and an error, which can be any value. */
+    return results;
   }
   if (status != LUA_ERRRUN) return lua_error(L);
   lua_settop(L, count); /* a wrong argument: raised from this frame, it names the function and the line */
@@ -176,7 +177,7 @@ static void install(lua_State *L, struct holt_script *script) {
   holt__coverage_install(L);
   wrap_global(L, "load", l_load_plainly);
   wrap_global(L, "loadfile", l_load_plainly);
-#if HOLT_LUA_MISCOMPILES_LOOPS
+#if HOLT_LUA_MISCOMPILES
   wrap_global(L, "dofile", holt_lua_dofile);
 #endif
   wrap_global(L, "ipairs", l_ipairs);

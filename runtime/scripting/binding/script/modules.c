@@ -7,7 +7,7 @@
 
 #include "env/memory.h"
 #include "scripting/binding/binding.h"
-#include "scripting/script/loop_repair.h"
+#include "scripting/script/chunk_repair.h"
 
 /* A program that embeds Lua may export only its functions. */
 #pragma weak lua_ident
@@ -81,7 +81,7 @@ void holt__module_load(lua_State *L, const struct holt_lua_source *source) {
   if (load_bytecode(L, source, source->path)) return;
   const char *name = lua_pushfstring(L, "@%s", source->path);
   if (luaL_loadbufferx(L, source->text, source->len, name, "t") != LUA_OK) lua_error(L);
-  holt_lua_repair_loops(L);
+  holt_lua_repair_chunk(L);
   lua_remove(L, -2);
 }
 

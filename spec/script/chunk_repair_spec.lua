@@ -1,5 +1,7 @@
--- A loop closes its values and variables as the Lua manual says, also where Lua itself would miscompile the loop.
+-- Loops and expressions do what the Lua manual says, also where Lua itself would miscompile them.
 local closing_loops = require("spec.helper.closing_loops")
+local expressions = require("spec.helper.expressions")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local LOOP = [[
@@ -13,8 +15,7 @@ trace[#trace + 1] = suffix or "left"
 return table.concat(trace, " ")
 ]]
 
-local FIRST_SEED = tonumber(os.getenv("HOLT_SEED")) or 1
-local PROGRAMS = 300 * (tonumber(os.getenv("HOLT_SEEDS")) or 1)
+local LAST_SEED = seeds.first + 300 * seeds.count(1) - 1
 
 describe("a loop that captures its variable and is left by break", function()
   it("closes its value at once after load, loadfile and dofile", function()
@@ -116,6 +117,69 @@ describe("a jump that Lua redirects through a goto", function()
   end)
 end)
 
+describe("an upvalue that is indexed by a comparison", function()
+  local CODE = [[
+    local FEE = { [true] = 2, [false] = 9 }
+    local function fee(country) return FEE[country == "DE"] end
+    local function set_fee(country, amount) FEE[country == "DE"] = amount end
+    local before = fee("DE")
+    set_fee("DE", 3)
+    return before, fee("DE"), fee("FR")]]
+
+  it("is read and written at the comparison's value", function()
+    assert.same({ 2, 3, 9 }, { assert(load(CODE))() })
+  end)
+
+  it("is right in bytecode of the plain compiler without debug information", function()
+    local path = test.folder() .. "/fee.luac"
+    local code = ("io.open(%q, 'wb'):write(string.dump(load(%q), true)):close()"):format(path, CODE)
+    assert.equal(0, (test.program({ "lua5.4", "-e", code }):wait()))
+    assert.same({ 2, 3, 9 }, { dofile(path) })
+  end)
+
+  it("is named with its line if it is nil", function()
+    local chunk = assert(load("local FEE\nreturn (function(n)\nreturn FEE[n == 1]\nend)(1)", "=fee"))
+    assert.equal("fee:3: attempt to index a nil value (upvalue 'FEE')", select(2, pcall(chunk)))
+  end)
+end)
+
+describe("a bit operation of a constant and an `or`, after many constants,", function()
+  it("uses the constant, also in a function without variables", function()
+    local chunk = assert(load(expressions.constants(300) .. "return 1 | (... or 0), 6 & (... or 0), 70001 ~ (... or 0)", "=bits", "t", {}))
+    assert.same({ 13, 4, 70013 }, { chunk(12) })
+    assert.same({ 1, 0, 70001 }, { chunk() })
+  end)
+
+  it("uses a constant whose load takes two words", function()
+    local chunk = assert(load(expressions.constants(1 << 17) .. "return 0x10000000000 | (... or 0x20000000000)", "=bits", "t", {}))
+    assert.same({ 0x10000000004, 0x30000000000 }, { chunk(4), chunk() })
+  end)
+end)
+
+describe("a jump that rightly skips the load of a bit operation's operand", function()
+  local CODE = "local a, y = ... if a > 8 then a = 5 end return a | y"
+
+  it("is left alone, with and without debug information", function()
+    for _, code in ipairs({ CODE, string.dump(assert(load(CODE)), true) }) do
+      local chunk = assert(load(code))
+      assert.same({ 10, 13 }, { chunk(2, 8), chunk(9, 8) })
+    end
+  end)
+
+  it("is left alone where it ends the declaration of both operands", function()
+    local chunk = assert(load("local p, q = 1, ... or 2 return q | p"))
+    assert.same({ 9, 3 }, { chunk(8), chunk() })
+  end)
+end)
+
+describe("load", function()
+  it("returns nil and the function that its reader has raised", function()
+    for _, raised in ipairs({ print, function() end }) do
+      assert.same({ nil, raised }, { load(function() error(raised) end) })
+    end
+  end)
+end)
+
 describe("require in a spec", function()
   it("raises Lua's own message for a module with a syntax error", function()
     test.write("bad.lua", "x =")
@@ -138,9 +202,20 @@ end)
 
 describe("generated loops", function()
   it("close each value once, and at the moment that the Lua manual gives", function()
-    for seed = FIRST_SEED, FIRST_SEED + PROGRAMS - 1 do
+    for seed = seeds.first, LAST_SEED do
       local source, trace = closing_loops.generate(seed)
       assert.equal(trace, assert(load(source))(), "HOLT_SEED=" .. seed)
+    end
+  end)
+end)
+
+describe("generated expressions", function()
+  it("have the values that their operators give one by one, also when they are loaded a second time", function()
+    for seed = seeds.first, seeds.first + 1000 * seeds.count(5) - 1 do
+      local source, value = expressions.generate(seed)
+      local chunk = assert(load(source))
+      assert.same({ true, value }, { pcall(chunk) }, "HOLT_SEED=" .. seed)
+      assert.same({ true, value }, { pcall(assert(load(string.dump(chunk)))) }, "HOLT_SEED=" .. seed)
     end
   end)
 end)
