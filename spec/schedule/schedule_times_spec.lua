@@ -271,7 +271,7 @@ describe("the runs of a schedule at several nodes", function()
   local NAMES = { "n1", "n2", "n3", "c1" }
 
   -- Each of `names` plans the schedule; the scenario gets the node of the first run.
-  local function play(title, names, options, seconds, scenario)
+  local function story(title, names, options, seconds, scenario)
     it(title, function()
       test.sim(title, { script = test.write("runs.lua", SCRIPT), nodes = 3, clients = 1, seeds = 1 }, function(s)
         s:ready()
@@ -309,21 +309,21 @@ describe("the runs of a schedule at several nodes", function()
   end
 
   for how, seconds in pairs({ ["a little"] = 2.5, ["by many heartbeats #slow"] = 35 }) do
-    play("do not overlap if each outlasts the interval " .. how, NAMES, { interval = 1 }, seconds, function(s, first)
+    story("do not overlap if each outlasts the interval " .. how, NAMES, { interval = 1 }, seconds, function(s, first)
       s:run(3 * seconds)
       assert_in_turn(runs_of(s), 3, 0.5)
       assert.matches("no node starts another run until then.*jobs run side by side", s:output(first))
     end)
   end
 
-  play("do not overlap while they catch up on every due time #slow", NAMES, { interval = 1, missed = "all" }, 12, function(s)
+  story("do not overlap while they catch up on every due time #slow", NAMES, { interval = 1, missed = "all" }, 12, function(s)
     s:run(50)
     local runs = runs_of(s)
     assert_in_turn(runs, 4, 0.5)
     assert.same({ [1] = true }, lists.set(gaps(lists.map(runs, function(run) return run.due end))))
   end)
 
-  play("do not overlap when the leader changes", { "n1", "n2", "n3" }, { interval = 1, leader = true }, 15, function(s, first)
+  story("do not overlap when the leader changes", { "n1", "n2", "n3" }, { interval = 1, leader = true }, 15, function(s, first)
     local successor = first == "n1" and "n2" or "n1"
     s:eval(first, "assert(node:transfer(...))", successor)
     s:run(20)
@@ -332,13 +332,13 @@ describe("the runs of a schedule at several nodes", function()
     assert.equal(successor, runs[2].node)
   end)
 
-  play("do not overlap if a node closes its schedule and opens it again", { "n1" }, { interval = 1 }, 15, function(s)
+  story("do not overlap if a node closes its schedule and opens it again", { "n1" }, { interval = 1 }, 15, function(s)
     s:eval("n1", "schedule:close() plan({ id = 'sweep', interval = 1 }, 15)")
     s:run(20)
     assert_in_turn(runs_of(s), 2, 2)
   end)
 
-  play("do not overlap when a node restarts meanwhile #slow", { "n1" }, { interval = 1 }, 40, function(s)
+  story("do not overlap when a node restarts meanwhile #slow", { "n1" }, { interval = 1 }, 40, function(s)
     s:run(15)
     s:restart("n2")
     s:ready()
@@ -347,7 +347,7 @@ describe("the runs of a schedule at several nodes", function()
     assert_in_turn(runs_of(s), 2, 0.5)
   end)
 
-  play("go on at another node with a due time that a long run has delayed #slow", NAMES, { interval = 200 }, 290, function(s, first)
+  story("go on at another node with a due time that a long run has delayed #slow", NAMES, { interval = 200 }, 290, function(s, first)
     s:eval(first, "schedule:close()")
     s:run(310)
     local runs = runs_of(s)
@@ -355,7 +355,7 @@ describe("the runs of a schedule at several nodes", function()
     assert.equal(200, runs[2].due - runs[1].due)
   end)
 
-  play("go on within 10 s of a crash, and warn of the skipped due times", NAMES, { interval = 1 }, 600, function(s, first)
+  story("go on within 10 s of a crash, and warn of the skipped due times", NAMES, { interval = 1 }, 600, function(s, first)
     s:run(5)
     local crashed_at = s:eval(first, "node:time()")
     s:crash(first)
@@ -366,7 +366,7 @@ describe("the runs of a schedule at several nodes", function()
     assert.matches("'sweep' skips the runs", s:output(runs[2].node))
   end)
 
-  play("lose no due time to a crash long before it #slow", NAMES, { interval = 60 }, 600, function(s, first)
+  story("lose no due time to a crash long before it #slow", NAMES, { interval = 60 }, 600, function(s, first)
     s:crash(first)
     s:run(75)
     local runs = runs_of(s)
@@ -374,7 +374,7 @@ describe("the runs of a schedule at several nodes", function()
     assert.is_true(runs[2].begins - runs[2].due <= 10.5)
   end)
 
-  play("wait 10 s at most for a heartbeat that a wrong clock has dated", NAMES, { interval = 1 }, 600, function(s, first)
+  story("wait 10 s at most for a heartbeat that a wrong clock has dated", NAMES, { interval = 1 }, 600, function(s, first)
     local other = first == "n1" and "n2" or "n1"
     s:crash(first)
     s:eval(other, [[assert(node:map("holt.schedules"):update("sweep", function(entry)
@@ -387,7 +387,7 @@ describe("the runs of a schedule at several nodes", function()
     assert.is_true(waited >= 10 and waited <= 12, waited)
   end)
 
-  play("send no heartbeat before the next due time", { "n1" }, { interval = 60 }, 25, function(s)
+  story("send no heartbeat before the next due time", { "n1" }, { interval = 60 }, 25, function(s)
     local revision = "return node:map('holt.schedules'):entry('sweep').revision"
     local claimed = s:eval("n1", revision)
     s:run(20)
