@@ -15,16 +15,17 @@ local Node = {}
 ---@field retry? boolean|number Repeat a run that raised an error, or whose node has been dead for this many seconds; true means 30.
 
 ---Run `f(due)` once for each due time in the whole cluster: `node:every("0 3 * * *", { id = "nightly" }, f)`.
----The options may also follow the function. A run starts only when the previous one has ended.
+---A run starts only when the previous one has ended.
 ---@param text string|nil Five cron fields, or a word such as "@daily"; nil with the option `interval`.
 ---@param options? holt.ScheduleOptions
 ---@param f fun(due: integer) `due` in seconds since 1970.
+---@param more? holt.ScheduleOptions Options may also follow the function.
 ---@return holt.Schedule|nil schedule
 ---@return holt.Error? err closed
 ---@overload fun(self: holt.Node, options: holt.ScheduleOptions, f: fun(due: integer), more?: holt.ScheduleOptions): holt.Schedule
 ---@overload fun(self: holt.Node, text: string, f: fun(due: integer), options?: holt.ScheduleOptions): holt.Schedule
 ---@overload fun(self: holt.Node, f: fun(due: integer), options: holt.ScheduleOptions): holt.Schedule
-function Node:every(text, options, f) end
+function Node:every(text, options, f, more) end
 
 ---What `node:every` returns.
 ---@class holt.Schedule
