@@ -486,9 +486,7 @@ end
 function M.listen(address, given, handler)
   local what = "holt.net.udp.listen"
   arguments.string(what, "address", address)
-  if handler == nil and callable.is(given) then
-    given, handler = nil, given --[[@as holt.UdpHandler]]
-  end
+  given, handler = callable.options_and_handler(given, handler)
   if handler ~= nil then
     handler = arguments.handler(what, handler)
   end

@@ -103,6 +103,7 @@ function M.wait_until(what, check, opts)
   if callable.is(what) then
     return wait_unnamed(what, arguments.unwrap_timeout("test.wait_until", check), opts)
   end
+  check = arguments.callable("test.wait_until", check, "a description and a function")
   return waiting.until_true(check, timeout, function()
     return ("waited %s until %s"):format(waiting.seconds(timeout), what)
   end)

@@ -28,6 +28,7 @@ local udp = {}
 ---@param handler? fun(data: string, from: string, socket: holt.UdpSocket)
 ---@return holt.UdpSocket|nil socket
 ---@return holt.Error? err bad_address, unknown_host, timeout, insecure, address_in_use, permission
+---@overload fun(address: string, handler: function, options: holt.UdpListenOptions): holt.UdpSocket|nil, holt.Error?
 function udp.listen(address, options, handler) end
 
 ---A socket that sends to one address, and receives only from there. A name is looked up once.

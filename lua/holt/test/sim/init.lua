@@ -59,6 +59,7 @@ end
 
 -- Within a spec, and without busted, it runs at once.
 local function define(name, given, f, is_real)
+  given, f = callable.options_and_handler(given, f)
   if type(name) ~= "string" or type(given) ~= "table" or not callable.is(f) then
     error('a scenario needs a name, options and a function: test.sim("name", { script = "node.lua" }, function(s) … end)', 2)
   elseif not package.loaded.busted or require("holt.test.guard").is_in_spec() then
