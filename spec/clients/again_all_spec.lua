@@ -49,6 +49,7 @@ local LEFT_OUT = {
   ["queue/job_identity"] = HAS_NODES,
   ["queue/jobs_under_changes"] = HAS_NODES,
   ["queue/member_workers"] = "it simulates members; client_sim_waits_spec.lua does the same with clients",
+  ["queue/put_slips"] = "it puts at a member and at a client",
   ["queue/queue_deploys"] = HAS_NODES,
   ["queue/waiting_puts"] = HAS_CLIENTS,
   ["queue/worker_faults"] = HAS_NODES,

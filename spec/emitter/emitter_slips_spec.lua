@@ -1,6 +1,5 @@
 --- Habits from other emitters get a pointer to what a shared emitter has.
 local cluster = require("spec.helper.cluster")
-local test = require("holt.test")
 
 describe("a shared emitter", function()
   cluster.guard(before_each, after_each)
@@ -15,25 +14,27 @@ describe("a shared emitter", function()
 end)
 
 describe("a wildcard at a shared emitter", function()
-  it("gets one warning for each line, and is a part of the name #slow", function()
-    local script = test.write("node.lua", [[
-      local node = require("holt").node { cluster = { members = 1 } }
-      local house = node:emitter("house")
-      for _, event in ipairs { "room.*", "room.>", "*", "*.door" } do
-        assert(house:subscribe(event, print))
-      end
-      assert(house:subscribe("hall.>", print))
-      assert(house:subscribe("2*3>5", print))
-      house:has_subscribers("*.window")
-      assert(#house:publish("room.*") == 1 and #house:publish("room.a") == 0)
-      print("done")
-    ]])
-    local node = test.up({ script = script, nodes = { "n1" } }).n1
-    node:wait_output("done")
-    local warned = {}
-    for event in node:output():gmatch("has no wildcards: '(.-)'") do
-      table.insert(warned, event)
+  cluster.guard(before_each, after_each)
+
+  it("raises in a subscription to a dotted name, which then does not exist", function()
+    local house = cluster.start(1)[1]:emitter("house")
+    for _, event in ipairs { "room.*", "room.>", "*.door", "room.*.door" } do
+      local _, err = pcall(function() house:subscribe(event, print) end)
+      assert.matches("emitter_slips_spec.lua:%d+: emitter:subscribe: an emitter has no wildcards.*node:on", err)
+      assert.is_false(house:has_subscribers(event))
     end
-    assert.same({ "room.*", "hall.>", "*.window" }, warned)
+  end)
+
+  it("is a part of any other name", function()
+    local house, heard = cluster.start(1)[1]:emitter("house"), {}
+    local events = { "*", ">", "a*", "room.a*", "room.>.door", "2*3>5" }
+    for _, event in ipairs(events) do
+      assert(house:subscribe(event, function() table.insert(heard, event) end))
+    end
+    assert.same({}, (house:publish("ab")))
+    for _, event in ipairs(events) do
+      assert(house:publish(event))
+    end
+    assert.same(events, heard)
   end)
 end)

@@ -13,20 +13,18 @@ describe("a shared", function()
     node = cluster.start(1)[1]
   end)
 
-  it("warns of a field set on its handle, which is not shared, and names the method that shares", function()
+  it("refuses a field set on its handle, which would not be shared, and names the method that shares", function()
     for kind, method in pairs {
       map = "map:set", record = "record:set", queue = "queue:push", counter = "counter:set", emitter = "emitter:publish",
       remote_map = "remote_map:set",
     } do
       local object = node[kind](node, "a " .. kind)
-      local said = {}
-      local log = stub(require("holt.core"), "log", function(_, text) said[#said + 1] = text end)
-      object.fig, object._fig = 3, 4
+      local _, err = pcall(function() object.fig = 3 end)
+      assert.matches("collections_spec%.lua:%d+: " .. kind .. " 'a " .. kind .. "': the field 'fig' .* write " .. method, err)
+      object._fig = 4
       function object.size() return 7 end
       function object.double(self) return 2 * self:size() end
-      log:revert()
-      assert.same({ 3, 4, 14, 1 }, { object.fig, object._fig, object:double(), #said })
-      assert.matches("collections_spec%.lua:%d+: " .. kind .. " 'a " .. kind .. "': the field 'fig' .* write " .. method, said[1])
+      assert.same({ nil, 4, 14 }, { object.fig, object._fig, object:double() })
     end
   end)
 

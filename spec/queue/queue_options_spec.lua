@@ -102,15 +102,6 @@ describe("the options of a queue", function()
     end)
   end
 
-  it("warn once of a put with `remember` and no id", function()
-    virtual(1, function(s, a)
-      s:eval(a, "queue = node:queue('q', { remember = 9 }) assert(queue:put(1) and queue:put(1, { id = 'a', remember = 5 }))")
-      assert.not_matches("is ignored", s:output(a))
-      s:eval(a, "for i = 1, 2 do assert(queue:put(i, { remember = 5 })) end")
-      assert.equal(1, select(2, s:output(a):gsub("'remember' is ignored without 'id'", "")))
-    end)
-  end)
-
   it("of a new handle do not come back after node:destroy", function()
     virtual(1, function(s, a)
       s:eval(a, "queue = node:queue('q', { rate = 1 }) assert(node:destroy('q'))")

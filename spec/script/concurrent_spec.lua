@@ -48,10 +48,20 @@ describe("the table of holt.all and holt.race", function()
   end)
 
   it("ignores a named value that is no function, with a warning unless it is `n`", function()
-    assert.matches("concurrent_spec.lua:%d+: holt.all: 'timeout' is ignored", logged(function()
-      assert.same({ "a", n = 1 }, holt.all { gives("a"), timeout = 5 })
+    assert.matches("concurrent_spec.lua:%d+: holt.all: 'label' is ignored", logged(function()
+      assert.same({ "a", n = 1 }, holt.all { gives("a"), label = "prices" })
     end))
     assert.equal("", logged(function() assert.same({ "a", n = 1 }, holt.all(table.pack(gives("a")))) end))
+  end)
+
+  it("refuses a timeout among the functions before it starts any, but runs a function of that name", function()
+    for _, name in ipairs({ "all", "race" }) do
+      local has_started = false
+      local functions = { function() has_started = true end, timeout = 5 }
+      assert.error_matches(function() holt[name](functions) end, "holt." .. name .. ": 'timeout' .* second argument")
+      assert.is_false(has_started)
+    end
+    assert.equal("late", holt.all({ timeout = gives("late") }).timeout)
   end)
 
   it("refuses a function named `n`", function()

@@ -83,12 +83,19 @@ local TAKE_A_TABLE = { ["Metric:add"] = "amount", ["StandIn:notify"] = "payload"
 -- These calls raise an error of their own for any surplus argument.
 local REFUSE_SURPLUS = lists.set { "Scenario:throttle", "Scenario:throttle_uplink", "Scenario:hang_disk" }
 
+local function takes_function(param)
+  return param ~= nil and param.type:find("^fun") ~= nil
+end
+
 -- The positions at which a script may write options, each with the outcomes that are right for an unknown one.
 local function probes_of(call)
   local probes, last = {}, call.params[#call.params]
   for position, param in ipairs(call.params) do
     if param.name == "options" then
       table.insert(probes, { position = position, "raises" })
+      if takes_function(call.params[position + 1]) then
+        table.insert(probes, { position = position, swapped_with = position + 1, "raises" })
+      end
     elseif param.is_optional and not takes_tables(param) and TAKE_A_TABLE[name_of(call)] ~= param.name then
       table.insert(probes, { position = position, "raises", "warns", "fails otherwise" })
     end
@@ -259,6 +266,15 @@ local function kit(try)
   try("Test", test, given)
 end
 
+-- The list of arguments with only its tables, which can be sent to a simulated node.
+local function without_functions(arguments)
+  local copy = { n = arguments.n }
+  for i = 2, arguments.n do
+    copy[i] = type(arguments[i]) == "table" and arguments[i] or nil
+  end
+  return copy
+end
+
 local function simulation(try)
   local script = test.write("node.lua", [[
     node = require("holt").node { cluster = { members = 1 } }
@@ -281,11 +297,14 @@ local function simulation(try)
         return s:eval("n1", ([[
           local name, arguments = ...
           local function try(object)
-            arguments[1], arguments[2] = object, arguments.n > 2 and print or arguments[2]
+            arguments[1] = object
+            if arguments.n > 2 then
+              arguments[arguments[2] and 3 or 2] = print
+            end
             return require("spec.helper.unknown_option").try(object[name], arguments)
           end
           local db <close> = require("holt").postgres("postgres://db")
-          return %s]]):format(code), call.name, { n = arguments.n, [arguments.n] = arguments[arguments.n] })
+          return %s]]):format(code), call.name, without_functions(arguments))
       end)
     end
     in_node("PostgresSession", "db:session(try)")
@@ -305,14 +324,22 @@ local function try_all_calls()
   local function try_call(call, object, given, try_elsewhere)
     for _, probe in ipairs(probes_of(call)) do
       local arguments = arguments_of(call, probe.position, object, given)
+      if probe.swapped_with then
+        local shift = call.sign == ":" and 1 or 0
+        arguments[shift + probe.position], arguments[shift + probe.swapped_with] = nothing, arguments[shift + probe.position]
+        arguments.n = math.max(arguments.n, shift + probe.swapped_with)
+      end
       local outcome
       if try_elsewhere then
         outcome = try_elsewhere(call, arguments)
       else
         outcome = unknown.try(object[call.name], arguments)
       end
+      if probe.swapped_with and outcome:find("^fails otherwise: .*a function") and outcome:find("table") then
+        outcome = "refuses the order: " .. outcome
+      end
       if not lists.find(probe, outcome:match("^[^:]*")) then
-        table.insert(faults, ("%s, argument %d: %s"):format(name_of(call), probe.position, outcome))
+        table.insert(faults, ("%s, argument %d: %s"):format(name_of(call), probe.swapped_with or probe.position, outcome))
       end
     end
     is_tried[call] = true
@@ -416,16 +443,28 @@ describe("a known option that a call would ignore", function()
 end)
 
 describe("arguments that are no options", function()
-  it("a push takes a table of options as an item, and warns once with its line", function()
+  it("a push of an item and options raises with its line, and writes nothing", function()
+    at_each_node([[local queue, raised = node:queue(node.name), {}
+      raised[1] = select(2, pcall(function() queue:push("a", { delay = 60 }) end))
+      raised[2] = select(2, pcall(function() assert(node:txn(function(t) t:push(queue, { to = "b" }, { priority = 1 }) end)) end))
+      raised[3] = select(2, pcall(function() queue:push({ id = "c" }, { wait = 5 }) end))
+      return { raised = raised, size = queue:size() }]], function(result, warnings)
+      assert.same({ 0, {} }, { result.size, warnings })
+      for i, method in ipairs({ "queue:push", "t:push", "queue:push" }) do
+        assert.matches(("calls.lua:%d: %s: .*use the method put"):format(i + 2, method), result.raised[i])
+      end
+    end)
+  end)
+
+  it("a push takes records of one shape, and warns once of options after several items", function()
     at_each_node([[local queue = node:queue(node.name)
-      for _ = 1, 2 do queue:push("a", { delay = 60 }) end
-      node:txn(function(t) t:push(queue, "b", { priority = 1 }) end)
-      queue:push({ id = "c" }, { id = "d" })
+      for _ = 1, 2 do queue:push("a", "b", { delay = 60 }) end
+      queue:push({ id = "c", note = "urgent" }, { id = "d", priority = 1 })
       queue:push("e", { delay = 60, name = "f" })
+      queue:push({ delay = 60 })
       return queue:size()]], function(size, warnings)
-      assert.same({ 10, 2 }, { size, #warnings })
+      assert.same({ 11, 1 }, { size, #warnings })
       assert.matches("calls.lua:3: queue:push: ", warnings[1])
-      assert.matches("calls.lua:4: t:push: ", warnings[2])
     end)
   end)
 

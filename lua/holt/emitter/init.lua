@@ -67,14 +67,20 @@ local function check_event(method, event)
   end
 end
 
--- An event is named by any string, so a name that looks like a pattern is valid.
-local function warn_of_wildcards(method, event)
+-- An event is named by any string, so "a*" and "*" are valid. A subscription to a pattern of subjects, such as "room.*", raises.
+local function check_wildcards(method, event)
   local words = "." .. event .. "."
-  if words:find(".*.", 1, true) or words:find("%.>%.$") or event:find("%*$") then
-    local text = "emitter:%s: an emitter has no wildcards: '%s' names only the event of exactly this name; "
-      .. "subscribe to each event, or use node:on and node:emit, which have patterns"
-    options.warn(text:format(method, event))
+  local has_wildcard = words:find(".*.", 1, true) or words:find("%.>%.$")
+  if not has_wildcard and not event:find("%*$") then
+    return
   end
+  local text = ("emitter:%s: an emitter has no wildcards: '%s' names only the event of exactly this name; "
+    .. "subscribe to each event, or use node:on and node:emit, which have patterns"):format(method, event)
+  local is_pattern = has_wildcard and event:find(".", 1, true)
+  if is_pattern and method == "subscribe" then
+    error(text, options.script_level())
+  end
+  options.warn(text)
 end
 
 -- Such a subscriber still shows that its node is present, and gets the node's own events.
@@ -105,7 +111,7 @@ function Emitter:subscribe(event, f, opts)
   check_event("subscribe", event)
   f = arguments.handler("emitter:subscribe", f)
   opts = options.check("emitter:subscribe", opts, SUBSCRIBE_RULES)
-  warn_of_wildcards("subscribe", event)
+  check_wildcards("subscribe", event)
   warn_if_unreachable(self.node)
   return subscribing.subscribe(self, event, f, opts)
 end
@@ -147,7 +153,7 @@ end
 function Emitter:has_subscribers(event, opts)
   check_event("has_subscribers", event)
   opts = options.check("emitter:has_subscribers", opts, HAS_RULES)
-  warn_of_wildcards("has_subscribers", event)
+  check_wildcards("has_subscribers", event)
   local only = { event = event, one_per = "event" }
   if opts.own then
     only.id = core.cluster_self(self.node) or 0

@@ -7,7 +7,6 @@ local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local branches = require("holt.script.branches")
 local clock = require("holt.cluster.clock")
-local contents = require("holt.jobs.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local failures = require("holt.jobs.failures")
@@ -16,6 +15,7 @@ local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
 local show = require("holt.util.show")
+local slips = require("holt.jobs.slips")
 local spans = require("holt.jobs.spans")
 local trace = require("holt.trace")
 local txn_leases = require("holt.objects.txn.leases")
@@ -465,6 +465,7 @@ function M.snooze_op(job, method, time)
   local at
   if type(time) == "table" then
     at = options.check(method, time, SNOOZE_RULES).at
+    slips.check(method, time, job.queue)
   elseif time == math.huge then
     at = time
   end
@@ -472,8 +473,6 @@ function M.snooze_op(job, method, time)
   if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
     local text = "%s: expected a number of seconds, 0 or more, or { at = time }, got %s"
     error(text:format(method, type(time) == "table" and "a table without 'at'" or tostring(time)), options.script_level())
-  elseif at and at >= contents.AT_DOUBTFUL and at < math.huge then
-    options.warn(method .. ": 'at' is thousands of years ahead; give seconds since 1970, not milliseconds")
   end
   local at_most = type(time) == "table" and time.at_most or math.huge
   local is_timed = at and (seconds > 0 or clock.state(job.queue.node) == "unknown")

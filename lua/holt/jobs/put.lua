@@ -2,7 +2,6 @@
 -- @module holt.jobs.put
 local clock = require("holt.cluster.clock")
 local codecs = require("holt.objects.codecs")
-local contents = require("holt.jobs.contents")
 local core = require("holt.core")
 local fields = require("holt.jobs.fields")
 local jobs = require("holt.jobs.job")
@@ -10,6 +9,7 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
+local slips = require("holt.jobs.slips")
 local spans = require("holt.jobs.spans")
 local tables = require("holt.util.tables")
 local tenants = require("holt.jobs.tenants")
@@ -30,14 +30,6 @@ local UNTIL_ROOM = { wait = math.huge }
 ---@type table<holt.Queue, true> A put has worked with these handles, so a later one need not wait for their options to be stored.
 local has_put = setmetatable({}, { __mode = "k" })
 
--- Warn of a time that is probably not what the script means, once for a handle.
-local function warn_once(queue, method, doubt)
-  if not queue.doubts[doubt] then
-    queue.doubts[doubt] = true
-    core.log("warn", ("%s: queue '%s': %s: %s"):format(queue.node.name, queue.name, method, doubt))
-  end
-end
-
 ---Raise for `at` beside `delay`.
 ---@param method string For the message.
 ---@param opts table
@@ -51,12 +43,8 @@ local function check_expiry(queue, method, opts)
   local expires, expires_at = opts.expires, opts.expires_at
   if expires and expires_at then
     error(method .. ": give 'expires' or 'expires_at', not both", options.script_level())
-  elseif expires_at and expires_at >= contents.AT_DOUBTFUL and expires_at < math.huge then
-    warn_once(queue, method, "option 'expires_at' is thousands of years ahead; give seconds since 1970, not milliseconds")
-  elseif expires and expires >= clock.EARLIEST and expires < math.huge then
-    warn_once(queue, method, "option 'expires' is a duration in seconds, but looks like a timestamp; for a timestamp, use 'expires_at'")
   elseif expires and opts.delay and expires <= opts.delay then
-    warn_once(queue, method, "the job expires before its delay is over, because 'expires' counts from when the job is enqueued")
+    slips.warn_once(queue, method, "the job expires before its delay is over, because 'expires' counts from when the job is enqueued")
   end
 end
 
@@ -97,16 +85,39 @@ local function looks_like_options(item)
   if type(item) ~= "table" or getmetatable(item) then
     return false
   end
-  return PUT_RULES[next(item)] ~= nil and not options.problems(item, PUT_RULES)
+  return WAITING_RULES[next(item)] ~= nil and not options.problems(item, WAITING_RULES)
 end
 
----Warn if the last item of a push looks like the options of a put. In `push({ id = "a" }, { id = "b" })` both are meant as items.
+---@param item any
+---@param other table
+---@return boolean
+local function shares_key(item, other)
+  if type(item) ~= "table" then
+    return false
+  end
+  for key in pairs(other) do
+    if rawget(item, key) ~= nil then
+      return true
+    end
+  end
+  return false
+end
+
+---Raise for a push that has the arguments of a put. In `push({ id = "a", note = "b" }, { id = "c" })` both are meant as items.
+---A longer list may be any data, so options at its end only get a warning.
 ---@param method string For the message.
+---@param count integer The number of items, at least 2.
 ---@param previous any The item before the last.
 ---@param last any
-function M.doubt_push(method, previous, last)
-  if looks_like_options(last) and not looks_like_options(previous) then
-    options.warn(("%s: the last table looks like options, but is pushed as an item; to give options, use the method put"):format(method))
+function M.check_push(method, count, previous, last)
+  if not looks_like_options(last) or shares_key(previous, last) then
+    return
+  end
+  if count == 2 then
+    error(method .. ": the second argument looks like options, but push takes only items; to give options, use the method put; "
+      .. "if it is an item, push it by a call of its own", options.script_level())
+  elseif not looks_like_options(previous) then
+    options.warn(method .. ": the last table looks like options, but is pushed as an item; to give options, use the method put")
   end
 end
 
@@ -123,15 +134,11 @@ function M.check(queue, method, opts, rules)
   end
   if opts.id then
     check_text(method, "id", opts.id)
-  elseif opts.remember and opts.remember > 0 then
-    warn_once(queue, method, "option 'remember' is ignored without 'id'; give the job an id to deduplicate it")
   end
   if opts.at then
     M.check_start_time(method, opts)
-    if opts.at >= contents.AT_DOUBTFUL then
-      warn_once(queue, method, "option 'at' is thousands of years ahead; give seconds since 1970, not milliseconds")
-    end
   end
+  slips.check(method, opts, queue)
   if opts.expires or opts.expires_at then
     check_expiry(queue, method, opts)
   end

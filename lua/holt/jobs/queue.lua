@@ -70,7 +70,7 @@ local function push_in_span(self, list, span)
   return span:pass(push_list(self, list))
 end
 
-Queue.internal.doubt_push = put.doubt_push -- `t:push` calls it.
+Queue.internal.check_push = put.check_push -- `t:push` calls it.
 
 ---Append items, all in one step unless the handle has `max_batch_bytes`.
 function Queue:push(...)
@@ -87,7 +87,7 @@ function Queue:push(...)
     return ok, err
   end
   if count > 1 then
-    put.doubt_push("queue:push", select(count - 1, ...))
+    put.check_push("queue:push", count, select(count - 1, ...))
   end
   local list = { ... }
   for i = 1, count do

@@ -7,6 +7,7 @@ local json_reader = require("holt.util.json_reader")
 local layout = require("holt.workflow.store.layout")
 local must = require("holt.util.must")
 local signalling = require("holt.workflow.signalling")
+local slips = require("holt.jobs.slips")
 local spans = require("holt.workflow.spans")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -182,7 +183,7 @@ function EFFECTS.put(t, row, targets, parent)
   if row.expires then
     opts.expires_at = row.dated + row.expires
   end
-  t:put(targets.queues[row.target], body_of(row), opts)
+  t:put(targets.queues[row.target], body_of(row), slips.relayed(opts))
   spans.put_in(t, parent, targets.queues[row.target], opts)
   return "relayed"
 end
@@ -191,7 +192,7 @@ function EFFECTS.start(t, row, targets, parent)
   local workflow = targets.workflows[row.target]
   local opts = { key_seed = row.key_seed or row.id, key = row.key, tenant = row.tenant, priority = row.priority, at = time_of(row) }
   local input = body_of(row)
-  if workflow.internal.start(workflow, t, row.run, input, opts, parent) then
+  if workflow.internal.start(workflow, t, row.run, input, slips.relayed(opts), parent) then
     local runs, key = workflow.store.runs, store.head_key(row.run)
     t:set(runs, key, tables.merged(t:get(runs, key), { started = row.dated, is_relayed = true }))
     return "started"

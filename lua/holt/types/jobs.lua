@@ -16,8 +16,8 @@ local Queue = {}
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
----Append items atomically. It takes no options: a table at the end is an item, too. With the handle's `max_batch_bytes` many items take
----several writes: after a failure, `err.done` of them stay.
+---Append items atomically. It takes no options. It raises an error for two items if the second has only options of `put`, and shares no
+---key with the first. With the handle's `max_batch_bytes` many items take several writes: after a failure, `err.done` of them stay.
 ---@param ... any
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, codec, wrong_kind, option_conflict, too_large

@@ -4,6 +4,7 @@ local arguments = require("holt.util.arguments")
 local fields = require("holt.jobs.fields")
 local options = require("holt.util.options")
 local puts = require("holt.jobs.put")
+local slips = require("holt.jobs.slips")
 local tables = require("holt.util.tables")
 
 local M = {}
@@ -49,6 +50,7 @@ end
 function M.start_options(what, opts, has_timeout)
   opts = options.check(what, opts, has_timeout and START_RULES or TXN_START_RULES)
   puts.check_start_time(what, opts)
+  slips.check(what, opts)
   if opts.key_seed == "" then
     arguments.refuse(what, "option 'key_seed' is empty; give a text that tells this run from all others, such as an invoice number")
   end

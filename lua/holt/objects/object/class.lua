@@ -221,22 +221,22 @@ local WRITES = {
   emitter = "emitter:publish(event, value)",
 }
 
--- Fields that holt adds to a handle after the script got it.
+-- Fields that holt adds to a handle after the script got it. They are set without a look at the caller.
 local ADDED = {}
 for name in ([[alone executor failure_limit has_dead has_read_results holds last_untold
   not_begun office others was_empty watches]]):gmatch("%S+") do
   ADDED[name] = true
 end
 
----`map.fig = 3` shares nothing, which a warning says. A script may replace methods, add functions, and add fields that begin with `_`.
+---`map.fig = 3` would share nothing, so it raises. A script may replace methods, add functions, and add fields that begin with `_`.
 function Object:__newindex(key, value)
   local is_handed_out = rawget(self, "given") ~= nil
   local is_own = value == nil or type(value) == "function" or ADDED[key] or (type(key) == "string" and key:find("^_"))
-  if is_handed_out and not is_own and self[key] == nil then
-    local place = debug.getinfo(2, "Sl") or {}
-    local text = "%s:%d: %s '%s': the field '%s' of the handle is not shared: the assignment stays in this process; "
-      .. "to share a value write %s"
-    core.log("warn", text:format(place.short_src, place.currentline or 0, self.kind, self.name, tostring(key), WRITES[self.kind]))
+  local is_new = is_handed_out and not is_own and self[key] == nil
+  if is_new and not options.is_own(debug.getinfo(2, "f").func) then
+    local text = "%s '%s': the field '%s' of a handle would not be shared; to share a value write %s; "
+      .. "for a field of this process, begin its name with '_'"
+    error(text:format(self.kind, self.name, tostring(key), WRITES[self.kind]), 2)
   end
   rawset(self, key, value)
 end

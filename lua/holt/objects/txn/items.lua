@@ -93,7 +93,7 @@ end
 function Txn.push(t, handle, ...)
   local queue, items = enter(t, handle, "push"), table.pack(...)
   if items.n > 1 then
-    handle.internal.doubt_push("t:push", items[items.n - 1], items[items.n])
+    handle.internal.check_push("t:push", items.n, items[items.n - 1], items[items.n])
   end
   for i = 1, items.n do
     local item = items[i]

@@ -6,6 +6,7 @@ local errors = require("holt.errors")
 local figures = require("holt.workflow.figures")
 local layout = require("holt.workflow.store.layout")
 local replays = require("holt.workflow.engine.replay")
+local slips = require("holt.jobs.slips")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local txn = require("holt.objects.txn")
@@ -222,7 +223,7 @@ end
 function M.snooze(t, run, due)
   local left = due and math.max(0, due - clock.now(run.store.node)) or math.huge
   if due and left > LONG and due >= clock.EARLIEST then
-    t:snooze(run.job, { at = due, at_most = left + M.SET_BACK })
+    t:snooze(run.job, slips.relayed({ at = due, at_most = left + M.SET_BACK }))
   else
     t:snooze(run.job, left)
   end

@@ -28,6 +28,7 @@ local links = require("holt.workflow.store.links")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local show = require("holt.util.show")
+local slips = require("holt.jobs.slips")
 local spans = require("holt.workflow.spans")
 local tables = require("holt.util.tables")
 local trace = require("holt.trace")
@@ -442,7 +443,8 @@ end
 ---@param opts holt.StartOptions
 ---@return holt.PutOptions
 function M.put_options(id, opts)
-  return { id = id, remember = 0, delay = opts.delay, at = opts.at, priority = opts.priority, key = opts.key, tenant = opts.tenant }
+  local put = { id = id, remember = 0, delay = opts.delay, at = opts.at, priority = opts.priority, key = opts.key, tenant = opts.tenant }
+  return slips.relayed(put)
 end
 
 ---@param t holt.Txn

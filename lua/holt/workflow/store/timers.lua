@@ -4,6 +4,7 @@
 local clock = require("holt.cluster.clock")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
+local slips = require("holt.jobs.slips")
 local store = require("holt.workflow.store")
 
 local M = {}
@@ -52,7 +53,7 @@ function M.start(t, self, job, opts, is_id_free)
   if not is_id_free then
     t:cancel(replies, timer.id) -- An earlier job may have had the same id.
   end
-  t:put(replies, job.timeout, timer)
+  t:put(replies, job.timeout, slips.relayed(timer))
 end
 
 ---@param t holt.Txn
@@ -84,7 +85,7 @@ end
 local function put_back(t, self, key)
   local record = t:get(self.runs, key)
   if lacks_timer(self, record) then
-    t:put(store.replies(self), record.timeout, { id = M.id_of(record), remember = 0, at = record.times_out })
+    t:put(store.replies(self), record.timeout, slips.relayed({ id = M.id_of(record), remember = 0, at = record.times_out }))
   end
 end
 

@@ -173,6 +173,7 @@ static int put_with_texts(lua_State *L) {
   lua_pushvalue(L, lua_upvalueindex(REMEMBER_MS));
   lua_pushvalue(L, 2);
   lua_getfield(L, 4, "remember");
+  if (put.id.len == 0 && lua_tonumber(L, -1) > 0) return pass_on(L, &call); /* Lua refuses this. */
   lua_call(L, 2, 1);
   put.has_remember = lua_toboolean(L, -1);
   put.remember_ms = (uint64_t)lua_tointeger(L, -1);

@@ -5,6 +5,7 @@ local lateness = require("holt.workflow.engine.waits.lateness")
 local lists = require("holt.util.lists")
 local quota = require("holt.cluster.quota")
 local relays = require("holt.workflow.engine.waits.relays")
+local slips = require("holt.jobs.slips")
 local spans = require("holt.workflow.spans")
 local tables = require("holt.util.tables")
 local writes = require("holt.workflow.engine.writes")
@@ -73,7 +74,7 @@ local function commit(run, call, record, changes, plan)
     elseif record.ended then
       return
     elseif record.is_at then
-      t:snooze(run.job, { at = record.due })
+      t:snooze(run.job, slips.relayed({ at = record.due }))
     else
       writes.snooze(t, run, record.due)
     end

@@ -8,6 +8,7 @@ local items = require("holt.workflow.engine.items")
 local options = require("holt.util.options")
 local puts = require("holt.jobs.put")
 local queue_values = require("holt.jobs.option_values")
+local slips = require("holt.jobs.slips")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 
@@ -46,6 +47,7 @@ local EACH_RULES = {
 local function check_options(what, opts, rules)
   opts = options.check(what, opts, rules)
   puts.check_start_time(what, opts)
+  slips.check(what, opts)
   if opts.backoff then
     arguments.refuse_if(what, queue_values.problem("", { backoff = opts.backoff }, true))
   end
