@@ -163,12 +163,25 @@ uint64_t holt_event_age_ms(const struct holt_event *event) {
   return now > e->msg->born_ms ? now - e->msg->born_ms : 0;
 }
 
+const struct holt_delivery *holt__delivery_next_unhandled(const struct holt_events *events,
+                                                          const struct holt_delivery *after) {
+  const struct holt_list *head = &events->delivery->deliveries;
+  const struct holt_list *node = after != NULL ? after->node.next : head->next;
+  for (; node != head; node = node->next) {
+    const struct holt_delivery *e = HOLT_CONTAINER(node, struct holt_delivery, node);
+    if (e->from != NULL && e->owed > (holt_list_is_empty(&e->blocked) ? 0u : 1u)) return e;
+  }
+  return NULL;
+}
+
 void holt_events_unhandled(struct holt_events *events,
                            void (*each)(void *arg, const struct holt_edge *from, const struct holt_msg *msg),
                            void *arg) {
-  HOLT_LIST_EACH(&events->delivery->deliveries, node, next) {
-    const struct holt_delivery *e = HOLT_CONTAINER(node, struct holt_delivery, node);
-    if (e->from != NULL && e->owed > (holt_list_is_empty(&e->blocked) ? 0u : 1u)) each(arg, e->from, e->msg);
+  const struct holt_delivery *next = holt__delivery_next_unhandled(events, NULL);
+  while (next != NULL) {
+    const struct holt_delivery *e = next;
+    next = holt__delivery_next_unhandled(events, e);
+    each(arg, e->from, e->msg);
   }
 }
 

@@ -58,6 +58,9 @@ struct holt_delivery {
 struct holt_delivery *holt__delivery_new(struct holt_events *events, struct holt_edge *from,
                                          const struct holt_link_message *message,
                                          const struct holt_wire_event *wire);
+/* The events of holt_events_unhandled, oldest first. `after` is NULL for the first. */
+const struct holt_delivery *holt__delivery_next_unhandled(const struct holt_events *events,
+                                                          const struct holt_delivery *after);
 /* The memory that it takes. */
 size_t holt__delivery_cost(const struct holt_delivery *e);
 /* The caller, who has retained it, owes it a holt_event_done; also if it was acknowledged already. */

@@ -40,19 +40,24 @@ void holt__progress_pass_on(struct holt_events_link *el, unsigned hops) {
   if (has_waiting_emit(el)) report_to_held_up(el->events, hops + 1);
 }
 
-static void note_unhandled(void *arg, const struct holt_edge *from, const struct holt_msg *msg) {
-  (void)arg;
-  (void)msg;
-  if (from->link == NULL) return;
-  struct holt_intake *intake = &holt__link_at(from)->send->intake;
-  intake->awaits_handlers = intake->is_held_up;
+/* Find out which of the `count` links that are held up wait for handlers. The search ends when all of them
+ * do, which spares a busy listener a walk through its whole backlog. */
+static void mark_awaiting_handlers(const struct holt_events *events, size_t count) {
+  const struct holt_delivery *e = NULL;
+  while (count > 0 && (e = holt__delivery_next_unhandled(events, e)) != NULL) {
+    if (e->from->link == NULL) continue;
+    struct holt_intake *intake = &holt__link_at(e->from)->send->intake;
+    if (!intake->is_held_up || intake->awaits_handlers) continue;
+    intake->awaits_handlers = true;
+    count--;
+  }
 }
 
 bool holt__progress_tick(struct holt_events *events) {
   if (events->gateway.is_sparse) return false;
   uint64_t now_ms = holt_env_now_ms(events->env);
   bool has_open = false;
-  bool holds_up_any = false;
+  size_t held_up_count = 0;
   bool waits_for_peer = false;
   HOLT_LIST_EACH(&events->overlay->edges, node, next) {
     const struct holt_events_link *el = link_at_node(node);
@@ -63,11 +68,11 @@ bool holt__progress_tick(struct holt_events *events) {
     intake->is_held_up = holt_link_is_held_up(el->link) && now_ms < intake->moved_ms + SLOW_MS;
     intake->awaits_handlers = false;
     if (oldest != 0) has_open = true;
-    if (intake->is_held_up) holds_up_any = true;
+    if (intake->is_held_up) held_up_count++;
     if (has_waiting_emit(el) && holt_link_choked_ms(el->link) >= WAIT_MS) waits_for_peer = true;
   }
-  if (!holds_up_any) return has_open;
-  holt_events_unhandled(events, note_unhandled, NULL);
+  if (held_up_count == 0) return has_open;
+  mark_awaiting_handlers(events, held_up_count);
   if (!waits_for_peer) report_to_held_up(events, 0);
   return true;
 }
