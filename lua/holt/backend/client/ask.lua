@@ -2,7 +2,6 @@
 -- Arguments and results travel as MessagePack. After a move the next member gets the same question, so each must be safe to repeat.
 -- @module holt.backend.client.ask
 local core = require("holt.core")
-local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 
 local M = {}
@@ -32,12 +31,13 @@ function M.has_barrier()
   return wants_barrier[coroutine.running()] == true
 end
 
+local BARRIER_GUARD = setmetatable({}, { __close = M.take_barrier }) -- One guard serves all reads, so a read allocates none.
+
 ---Run `read(...)`, whose first question asks the member for a barrier.
----@param read function
----@return any ...
-function M.read_fresh(read, ...)
+---@type fun(readable: holt.Readable|nil, opts: holt.ReadOptions|nil, read: function, ...: any): ...
+function M.read_fresh(_, _, read, ...)
   wants_barrier[coroutine.running()] = true
-  local _ <close> = defer(M.take_barrier)
+  local _ <close> = BARRIER_GUARD
   return read(...)
 end
 

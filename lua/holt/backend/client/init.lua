@@ -23,9 +23,7 @@ return {
   },
 
   readers = reads,
-  read_fresh = function(_, _, read, ...)
-    return ask.read_fresh(read, ...)
-  end,
+  read_fresh = ask.read_fresh,
   await_barrier = function(node, timeout)
     if ask.has_barrier() and not snapshots.of(node) then -- A snapshot read may repeat an earlier reply, and ask nothing.
       return true

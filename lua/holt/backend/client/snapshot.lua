@@ -377,7 +377,7 @@ function M.run(target, f, ...)
   if snapshot_of(target.node) then
     return f(...)
   elseif ask.take_barrier() then -- The questions come from the coroutine of the snapshot read.
-    return M.run(target, ask.read_fresh, f, ...)
+    return M.run(target, ask.read_fresh, nil, nil, f, ...)
   end
   local is_limited = limits[coroutine.running()] ~= nil
   local deadline = core.now() + take_timeout(target)

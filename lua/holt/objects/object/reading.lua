@@ -131,7 +131,9 @@ end
 ---@param read function
 ---@return any ...
 function M.read_composed(self, method, opts, read, ...)
-  M.check_freshness(self.kind, method, opts)
+  if opts.stale then
+    M.check_freshness(self.kind, method, opts)
+  end
   if isolation.body and not self.is_own and opts ~= M.OWN_READ then
     isolation.check_read(self, method)
   end
@@ -161,8 +163,10 @@ end
 ---@param read function
 ---@return any ...
 function M.read(self, method, opts, read, ...)
-  opts = opts == nil and NO_OPTIONS or options.check(self.kind .. ":" .. method, opts, M.READ_RULES)
-  return M.read_checked(self, method, opts, read, ...)
+  if opts == nil then
+    return M.read_composed(self, method, NO_OPTIONS, read, ...)
+  end
+  return M.read_checked(self, method, options.check(self.kind .. ":" .. method, opts, M.READ_RULES), read, ...)
 end
 
 ---The results of a read that opens a loop. A `for` cannot take `nil, err`, so a handle from `M.own` raises here too.
