@@ -6,6 +6,7 @@ local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local garbage = require("holt.util.garbage")
+local invoke = require("holt.script.invoke")
 local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -86,7 +87,13 @@ function Child:wait(opts)
   if not code then
     return errors.fail("timeout", ("%s is still running after %g s"):format(self.name, timeout))
   end
-  return { ok = code == 0 and not signal, code = not signal and code or nil, signal = signal }
+  local result = { ok = code == 0 and not signal, code = not signal and code or nil, signal = signal }
+  if signal then
+    invoke.note_failed_response(result, ("%s was ended by the signal %s"):format(self.name, signal), "code")
+  elseif code ~= 0 then
+    invoke.note_failed_response(result, ("%s has exited with the code %d"):format(self.name, code), "code")
+  end
+  return result
 end
 
 function Child:kill(signal)

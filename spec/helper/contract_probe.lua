@@ -1,4 +1,5 @@
---- The part of spec/script/contract_spec.lua that runs inside each node: handlers that behave in a given way, and what they have seen.
+--- The part of contract_spec.lua and handler_results_spec.lua that runs inside each node: handlers, and what they have seen.
+local core = require("holt.core")
 local holt = require("holt")
 local kinds = require("spec.helper.handler_kinds")
 
@@ -27,6 +28,17 @@ local BEHAVIOURS = {
   succeeds = function() return true end,
   raises = function(probe) error("raised in " .. probe.id, 0) end,
   fails = function(probe) return nil, "returned in " .. probe.id end,
+  ["returns a value"] = function() return { ok = false } end,
+  ["returns nothing"] = function() end,
+  ["returns false"] = function() return false end,
+  ["returns false and a reason"] = function(probe) return false, "refused in " .. probe.id end,
+  ["returns a failed response"] = function(probe) return probe.response end,
+  ["swallows a cancel"] = function(probe)
+    if not (probe.kind.times_out or probe.kind.never_waits) then
+      core.canceler()()
+    end
+    pcall(holt.sleep, 600)
+  end,
   ["fails with its own error"] = function() return holt.errors.fail("not_found", "no such order") end,
   ["ends with a failed call"] = function(probe) return probe.node:call("nobody.serves.this", 1) end,
   ["changes its value"] = function(probe, value)
@@ -47,6 +59,12 @@ local BEHAVIOURS = {
   end,
 }
 
+local function failed_response(node, id)
+  local server <close> = node:http { listen = "127.0.0.1:0" }
+  server:get("/" .. id, function() return 503, "later" end)
+  return assert(holt.http.request(("http://%s/%s"):format(server.address, id)))
+end
+
 ---Count the `error` events of a node, and log them.
 function M.attach(node)
   node.events:on("error", function(err)
@@ -58,7 +76,10 @@ end
 ---Set a handler. Returns the address for `send`.
 function M.listen(node, name, id, behaviour, env, is_object)
   local kind = kinds[name]
-  local probe = probes[id] or { id = id, node = node, calls = 0, seen = {}, closers = {} }
+  local probe = probes[id] or { id = id, node = node, kind = kind, calls = 0, seen = {}, closers = {} }
+  if behaviour == "returns a failed response" then
+    probe.response = failed_response(node, id)
+  end
   local function handler(...)
     probe.calls = probe.calls + 1
     return BEHAVIOURS[behaviour](probe, kind.value and kind.value(...))
@@ -128,6 +149,17 @@ function M.state(id)
   end
   local turns_between = probe.first_turn and probe.last_turn - probe.first_turn
   return { calls = probe.calls, seen = probe.seen, is_same = probe.is_same, error_events = heard, turns = turns_between }
+end
+
+---What has become of a call: "called" for a kind that stores no result. Nil until that is known.
+function M.fate(node, id)
+  local probe = probes[id]
+  if probe.calls == 0 then
+    return nil
+  elseif probe.kind.fate then
+    return probe.kind.fate(node, id)
+  end
+  return "called"
 end
 
 function M.close(id)

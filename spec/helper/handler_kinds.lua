@@ -1,4 +1,4 @@
---- Every kind of function that holt calls, for spec/script/contract_spec.lua. The functions of a row run inside a node.
+--- Every kind of function that holt calls, for contract_spec.lua and handler_results_spec.lua. The functions of a row run inside a node.
 --
 -- | field     | meaning |
 -- |-----------|---------|
@@ -11,6 +11,9 @@
 -- | `ask`     | Waits for the error of the last call, if `send` does not. |
 -- | `joins`   | An error that the handler raises or returns goes to `send`, and nowhere else. |
 -- | `raises_text` | A returned error that has no code counts as raised. |
+-- | `fate`    | `fate(node, id)` is "done", "retried", "failed" or "stuck", once the result of a call is stored. |
+-- | `times_out` | holt cancels it after `env.timeout`. |
+-- | `never_waits` | It cannot wait, and so cannot be canceled. |
 -- | `calls_max` | How often a failing handler can be called, if not at will. |
 -- | `needs_leader` | It runs only at the leader. |
 -- | `is_local`| The node that has the handler causes the call. |
@@ -50,7 +53,10 @@ local function serve_http(node, add)
 end
 
 local function ask_http(address, path, options)
-  local response = assert(holt.http.request(("http://%s/%s"):format(address, path), options))
+  local response, err = holt.http.request(("http://%s/%s"):format(address, path), options)
+  if not response then
+    return err
+  end
   return response.status >= 400 and holt.json.decode(response.body) or nil
 end
 
@@ -59,9 +65,26 @@ local function journal_of(node, id)
 end
 
 local serial = 0
+local last_runs = {}
 local function start_run(node, id, value)
   serial = serial + 1
+  last_runs[id] = node.name .. serial
   assert(node:workflow(id):start(node.name .. serial, value))
+end
+
+local function fate_of_job(queue)
+  local counts = assert(queue:counts())
+  if counts.ready + counts.leased == 0 then
+    return counts.delayed == 0 and "done" or "retried"
+  end
+end
+
+local function fate_of_run(node, id)
+  local run = node:workflow(id):get(last_runs[id])
+  if run.state == "done" or run.state == "failed" or run.state == "stuck" then
+    return run.state
+  end
+  return run.error and "retried"
 end
 
 -- For the kinds whose handler is set anew for each call.
@@ -161,8 +184,8 @@ return {
       local watch = node:map(id):watch { since = 0 }
       local task = holt.go(function()
         for change in watch do
-          local _, err = f(change.value)
-          if err then
+          local result, err = f(change.value)
+          if result == nil and err then
             return nil, err
           end
         end
@@ -175,20 +198,25 @@ return {
     end,
   },
   job = {
-    record = "job", passes = "copy", value = first, is_kept = true, is_serial = true, burst = 300,
-    listen = function(node, id, f) return closer(node:queue(id, RETRIED_LATE):work(f)) end,
+    record = "job", passes = "copy", value = first, is_kept = true, is_serial = true, burst = 300, times_out = true,
+    listen = function(node, id, f, env) return closer(node:queue(id, RETRIED_LATE):work(f, { timeout = env.timeout })) end,
+    fate = function(node, id) return fate_of_job(node:queue(id, RETRIED_LATE)) end,
     send = function(node, id, value) assert(node:queue(id, RETRIED_LATE):put(value)) end,
   },
   workflow = {
     record = "workflow", passes = "copy", value = second, is_kept = true, caller = "text", burst = "its runs are jobs",
+    never_waits = true, fate = fate_of_run,
     listen = function(node, id, f) return closer(node:workflow(id, { attempts = 1 }, f)) end,
     send = start_run,
-    ask = function(node, id) return select(2, node:workflow(id):result(node.name .. serial, { wait = 20 })) end,
+    ask = function(node, id)
+      local is_done, why = node:workflow(id):result(last_runs[id], { wait = 20 })
+      return not is_done and why or nil
+    end,
   },
   step = {
-    record = "step", passes = "nothing", is_kept = true, burst = "its runs are jobs",
-    listen = function(node, id, f)
-      return closer(node:workflow(id, RETRIED_LATE, function(w) w:step("s", f) end))
+    record = "step", passes = "nothing", is_kept = true, burst = "its runs are jobs", times_out = true, fate = fate_of_run,
+    listen = function(node, id, f, env)
+      return closer(node:workflow(id, RETRIED_LATE, function(w) w:step("s", { timeout = env.timeout }, f) end))
     end,
     send = start_run,
   },

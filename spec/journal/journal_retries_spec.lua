@@ -23,3 +23,42 @@ describe("a journal's handler that returns an error", function()
     end)
   end)
 end)
+
+describe("a journal's handler with a cursor", function()
+  local function options(body)
+    local script = test.write("node.lua", ([[
+      holt = require "holt"
+      node, calls = holt.node { cluster = { members = 1 } }, 0
+      log = assert(node:journal("orders", { codec = "json" }))
+      log:on("Placed", function()
+        calls = calls + 1
+        %s
+      end, { cursor = "a" })
+    ]]):format(body))
+    return { script = script, nodes = 1, seeds = 1 }
+  end
+
+  local function place(s)
+    s:ready()
+    s:eval("n1", "assert(node:map('m'):set('k', 'taken') and log:emit('Placed', {}))")
+    s:run(5)
+  end
+
+  it("gets the entry again after false and a reason, but not after the answer of insert", function()
+    local body = "if calls == 1 then return pcall(error, 'away', 0) end return node:map('m'):insert('k', 1)"
+    test.sim("handler", options(body), function(s)
+      place(s)
+      assert.equal(2, s:eval("n1", "calls"))
+      assert.matches("away; .*if it is none, return true", s:output("n1"))
+    end)
+  end)
+
+  it("gets the entry again if it has caught the cancellation of a stop", function()
+    test.sim("handler", options("pcall(holt.sleep, 600)"), function(s)
+      place(s)
+      s:restart("n1")
+      s:run(5)
+      assert.equal(1, s:eval("n1", "calls"))
+    end)
+  end)
+end)

@@ -150,7 +150,6 @@ describe("a call of the shared objects", function()
   for words, call in pairs({
     ["t:add: it takes no"] = function() node:txn(function(t) t:add(node:counter("c"), 1, {}) end) end,
     ["t:set: it takes no"] = function() node:txn(function(t) t:set(node:counter("c"), 1, {}) end) end,
-    ["call t:abort"] = function() assert(node:txn(function(t) t:set(node:map("m"), 1, 1) return false, "sold out" end)) end,
     ["node:every: it takes no"] = function() node:every({ interval = 3600, id = "early" }, nothing, nil, 2):close() end,
     ["call update_meta"] = function()
       for meta = 1, 2 do node:emitter("e"):subscribe("fire", function() end, { meta = meta }) end
@@ -169,6 +168,7 @@ describe("a call of the shared objects", function()
   end
 
   for words, call in pairs({
+    ["nil and the reason to abort"] = function() node:txn(function(t) t:set(node:map("m"), 1, 1) return false, "sold out" end) end,
     ["give them to node:txn"] = function() node:txn(function(t) t:put(node:queue("q"), 1, { fence = 1 }) end) end,
     ["unknown option 'ttl'"] = function() node:txn(function(t) t:set(node:record("r"), "k", 1, { ttl = 1 }) end) end,
     ["'codec' or 'value_codec', not both"] = function() node:map(fresh(), { codec = "json", value_codec = "raw" }) end,

@@ -255,3 +255,16 @@ describe("the right produce", function()
     end
   end)
 end)
+
+describe("a worker that may not write the dead letter queue", function()
+  it("acknowledges its job with a warning, if it returns nothing after a failed transaction", function()
+    local hub = start_hub()
+    local flags = { "--connect", hub:address(), keys("issue", "web", { "use shop", "write seats", table.unpack(RULES, 2) }) }
+    local client = test.start { name = "web", script = CLIENT, listen = false, flags = flags }
+    client:wait_for("order ~= nil")
+    client:eval([[node:queue("seats"):work(function() node:txn(function(t) t:abort("sold out") end) end)]])
+    hub:eval([[seats = node:queue("seats", { keep = 600 }) assert(seats:put(1, { id = "j" }))]])
+    assert.is_true(hub:eval("(seats:result('j', { wait = 20 }))"))
+    client:wait_output("a job is acknowledged although")
+  end)
+end)

@@ -40,13 +40,13 @@ describe("the body of a transaction", function()
     end
   end)
 
-  it("gets a warning if it fails and its worker acknowledges the job", function()
+  it("gets a warning if it fails and its worker returns a value", function()
     local queue = node:queue("q")
     assert(queue:push(1, 1, 2, 3, 4, 5))
     local workers = run([[local node, queue = ...
       local ways = {
-        function() node:txn(function() return nil, "no" end) end,
-        function() node:txn(function(t) t:abort("no") end) end,
+        function() node:txn(function() return nil, "no" end) return true end,
+        function() node:txn(function(t) t:abort("no") end) return true end,
         function(job) node:txn(function(t) t:abort("no") end) job:ack() end,
         function() node:txn(function(t) t:abort("no") end) return node:txn(function() end) end,
         function() return node:txn(function(t) t:set(node:map("m"), "is_done", true) end) end,

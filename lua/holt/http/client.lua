@@ -11,6 +11,7 @@ local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local json = require("holt.json")
 local link_tls = require("holt.link.tls")
 local native = require("holt.util.native")
@@ -475,6 +476,9 @@ function M.request(url, opts)
   end
   local response = setmetatable({ status = tonumber(status), ok = status:find("^2") ~= nil, version = version,
     url = settings.CONNECT_TO and url or last_url, headers = headers }, Response)
+  if not response.ok then
+    invoke.note_failed_response(response, ("%s: the response has the status %s"):format(call.label, status), "status")
+  end
   if opts.stream then
     streams[response] = call
     closing:dismiss()

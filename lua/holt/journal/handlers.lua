@@ -99,6 +99,12 @@ local function has_lost_lock(handler)
   return handler.group ~= nil and groups().is_lost(handler)
 end
 
+-- Cancel a handler that is at work on an entry.
+local function interrupt(handler)
+  handler.is_canceled = true
+  handler.task:cancel()
+end
+
 -- Run the handler once. Returns how the attempt has failed, or nothing if the entry is handled.
 ---@return holt.Outcome|nil
 ---@return any problem
@@ -107,15 +113,24 @@ local function call(handler, entry)
   if handler.entries then
     payload, subject = batches.arguments(handler.entries)
   end
-  local outcome, problem = invoke.try(handler.record, handler.f, payload, subject)
+  handler.found = false
+  local outcome, first, second = invoke.try(handler.record, handler.f, payload, subject)
   if outcome == "raised" then
     pieces.finish()
-    return outcome, problem
-  elseif outcome == "failed" then
-    invoke.log_failure(handler.record, problem)
+    return outcome, first
+  elseif handler.is_canceled and not core.is_cancel_pending() then -- The function has caught its cancellation.
+    pieces.finish()
+    return "failed", errors.new("canceled", "the handler was canceled")
+  end
+  local problem, advice = first, nil
+  if outcome == "returned" then
+    problem, advice = invoke.failure_of(first, second, handler)
+  end
+  if problem ~= nil then
+    invoke.log_failure(handler.record, problem, nil, advice)
     if handler.retries_returned then
       pieces.finish()
-      return outcome, problem
+      return "failed", problem
     end
   end
 end
@@ -286,6 +301,7 @@ local function run(log, handler)
   end)
   handler.current = core.current()
   local _ <close> = log_context.provide(log_fields, handler)
+  local _ <close> = invoke.keep_answers(handler)
   if handler.group then
     scope.as_work(groups().serve, handler, handle, function(_, err) report_unreadable(log, handler.record, err) end)
   else
@@ -358,12 +374,12 @@ local HANDLER = scope.kind({
     if handler.entry then
       local text = "%s: journal '%s': the old handler of '%s' is canceled, as it ran past drain_timeout; its entry stays unhandled"
       core.log("warn", text:format(handler.log.node.name, handler.log.name, handler.name))
-      handler.task:cancel()
+      interrupt(handler)
     end
   end,
   cancel = function(handler, spared)
     if handler.entry and not spared[handler.current] then
-      handler.task:cancel()
+      interrupt(handler)
     end
   end,
 })
@@ -387,7 +403,7 @@ local function backlog_of(handler)
   return following > math.max(first, handler.member.position) and 1 or 0
 end
 
----Whether a handler gets an entry again after it has returned `nil, err`.
+---Whether a handler gets an entry again after it has returned a failure.
 ---@param given table Its options.
 ---@return boolean
 local function retries_returned(given)

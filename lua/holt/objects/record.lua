@@ -5,6 +5,7 @@ local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local initial = require("holt.objects.initial")
+local invoke = require("holt.script.invoke")
 local maps = require("holt.objects.map")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
@@ -117,7 +118,7 @@ end
 function Record:insert(field, value, opts)
   check_field("insert", field)
   object.check_value(self, "insert", value)
-  return write_field(self, "insert", opts, field, value)
+  return invoke.answer(write_field(self, "insert", opts, field, value))
 end
 
 ---Set it if it is `expected`: true, or false and what is there.
@@ -127,13 +128,13 @@ function Record:update_if(field, value, expected, opts)
   object.check_value(self, "update_if", expected, "expected value")
   local timeout, box, fence = object.timeout(self, "update_if", opts), box_of(self, field), object.fence(opts)
   if not fence and is_canonical(self, field) then
-    return codecs.write_if_equal(expected, function(present)
+    return invoke.answer(codecs.write_if_equal(expected, function(present)
       return write(box, OP.update_if, timeout, field, value, present)
     end, box, function(equal)
       return object.compare_and(self, box, "set", field, value, expected, timeout, { equal = equal })
-    end)
+    end))
   end
-  return object.compare_and(self, box, "set", field, value, expected, timeout, fence and { fence = fence })
+  return invoke.answer(object.compare_and(self, box, "set", field, value, expected, timeout, fence and { fence = fence }))
 end
 
 ---Take a field out: true and what was there, or false.

@@ -10,6 +10,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local expiry = require("holt.objects.expiry")
+local invoke = require("holt.script.invoke")
 local isolation = require("holt.objects.object.isolation")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
@@ -108,7 +109,7 @@ end
 ---@param reason any
 ---@return boolean is_failure
 local function is_refusal(update, reason)
-  return require("holt.objects.txn.warnings").is_reason(reason) and not options.is_own(update.f)
+  return invoke.is_reason(reason) and not options.is_own(update.f)
 end
 
 ---@param update holt.Update

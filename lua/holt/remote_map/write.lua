@@ -3,6 +3,7 @@
 local asking = require("holt.remote_map.ask")
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
+local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
 local messages = require("holt.remote_map.messages")
 local object = require("holt.objects.object")
@@ -41,7 +42,7 @@ end
 function RemoteMap:insert(key, value, opts)
   object.check_key(self, "insert", key)
   object.check_value(self, "insert", value)
-  return write(self, "insert", { key, value }, opts)
+  return invoke.answer(write(self, "insert", { key, value }, opts))
 end
 
 ---Remove a key: true and the previous value, or false.
@@ -102,14 +103,14 @@ function RemoteMap:update_if(key, value, expected, opts)
   object.check_key(self, "update_if", key)
   object.check_value(self, "update_if", value)
   object.check_value(self, "update_if", expected, "expected value")
-  return write_if(self, "update_if", { key, value }, expected, opts)
+  return invoke.answer(write_if(self, "update_if", { key, value }, expected, opts))
 end
 
 ---Remove the key if its value equals `expected`: true, or false and the present value.
 function RemoteMap:remove_if(key, expected, opts)
   object.check_key(self, "remove_if", key)
   object.check_value(self, "remove_if", expected, "expected value")
-  return write_if(self, "remove_if", { key }, expected, opts)
+  return invoke.answer(write_if(self, "remove_if", { key }, expected, opts))
 end
 
 -- Write `value`, or with nil remove the entry, if its bytes are still `found`.

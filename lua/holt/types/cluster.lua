@@ -294,7 +294,7 @@ function Node:release_lock(name, lease, options) end
 function Node:holders(name, options) end
 
 ---Run `body(t)` as an atomic transaction. The body must not wait, and may run several times. A direct read or a send in it raises.
----A body that returns `nil, err` aborts it, as `t:abort(err)` does.
+---A body that returns `nil, err` aborts it, as `t:abort(err)` does. After a write, `false, reason` raises an error.
 ---`optimistic` saves the round trip before the body, whose first run may then read an older state.
 ---@param body fun(t: holt.Txn): ...
 ---@param options? { timeout?: number, fence?: integer, optimistic?: boolean } The fence applies to each object that the transaction writes.

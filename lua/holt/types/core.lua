@@ -321,6 +321,10 @@ function core.on_signal(name, f, is_final) end
 ---@return boolean
 function core.was_interrupted() end
 
+---Whether the running task has got that error since it last asked.
+---@return boolean
+function core.take_interruption() end
+
 ---CRC-32C of what has the checksum `before` and of `text` behind it; begin with 0.
 ---@param before integer
 ---@param text string

@@ -78,8 +78,9 @@ function Queue:dead_letter_queue(options) end
 ---@field visibility? number As for the queue.
 ---@field timeout? number As for the queue.
 
----Run `f(body, job)` for each job. If `f` returns, the job is done. If `f` returns `nil, err` or raises an error, the job is tried again; a
----raised error is also an `error` event of the node. The options may follow the function.
+---Run `f(body, job)` for each job. If `f` returns, the job is done. If `f` raises an error, or returns `nil, err`, `false, reason` or a
+---failed response, the job is tried again; a raised error is also an `error` event of the node.
+---The options may follow the function.
 ---@param options? holt.WorkOptions
 ---@param f fun(body: any, job: holt.Job): ...
 ---@return holt.Workers

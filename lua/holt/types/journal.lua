@@ -43,7 +43,7 @@
 ---@field key? string Only entries with this key.
 ---@field batch? integer Call `f(messages, entries)` with two lists of up to this many entries, at most 1,000.
 ---@field retries? integer How often a failed handler runs again. Default: no limit with a cursor, a group or `retry_returned`, else 0.
----A returned `nil, err` is retried like a raised error; otherwise it is logged. By default it is on with a cursor, a group or `batch`.
+---A returned failure is retried like a raised error; otherwise it is logged. By default it is on with a cursor, a group or `batch`.
 ---@field retry_returned? boolean
 
 ---The newest entry of an author.

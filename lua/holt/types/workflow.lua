@@ -366,7 +366,7 @@ local Run = {}
 ---@field key string An idempotency key of 32 hex digits. It is the same for each attempt, and differs between steps, rounds and runs.
 ---@field attempt integer Counts from 1, and again from 1 after `workflow:retry`.
 
----Run `f(step)` at least once, record what it returns, and return that. After an error or `nil, err` the step is retried.
+---Run `f(step)` at least once, record what it returns, and return that. An error, `nil, err` or a failed response causes a retry.
 ---@param name string
 ---@param options? holt.StepOptions
 ---@param f fun(step: holt.Step): ...

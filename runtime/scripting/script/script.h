@@ -255,6 +255,8 @@ void holt_script_on_grace(lua_State *L);
 void holt_script_on_ending(lua_State *L);
 /* Whether such an error has been raised. */
 bool holt_script_was_interrupted(const struct holt_script *script);
+/* Whether such an error has been raised in the running task since that task last called this. */
+bool holt_script_take_interruption(struct holt_script *script);
 
 /* --- Sources of work ------------------------------------------------------------------------------ */
 

@@ -33,8 +33,9 @@ struct holt_task {
   bool has_parked;
   bool has_failed; /* the body raised; its failure value is the result */
   bool is_kept;
-  bool was_reset;  /* `co` is not used again */
-  bool is_overdue; /* its deadline has raised an error */
+  bool was_reset;       /* `co` is not used again */
+  bool is_overdue;      /* its deadline has raised an error */
+  bool was_interrupted; /* See holt_script_take_interruption. */
   struct holt_record_stack records;
   uint64_t traced_serial; /* `trace_id` is that of the run with this serial. */
   uint8_t trace_id[HOLT_TRACE_ID_BYTES];

@@ -32,6 +32,7 @@ static void begin(struct holt_task *task) {
   task->deadline_ms = 0;
   task->reply_by_ms = 0;
   task->is_overdue = false;
+  task->was_interrupted = false;
   task->records.last_id = 0;
   holt_list_push(&script->live, &task->live);
 }

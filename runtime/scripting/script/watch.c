@@ -203,6 +203,7 @@ static void interrupt(struct holt_script *script, lua_State *L, uint64_t now_ns,
     _exit(1);
   }
   watch->was_interrupted = true;
+  if (script->current != NULL) script->current->was_interrupted = true;
   holt_lua_raise(L, HOLT_ECANCELED, "%s: ended by %s because it held the loop", where, why);
 }
 
@@ -509,4 +510,11 @@ void holt_script_on_ending(lua_State *L) {
 
 bool holt_script_was_interrupted(const struct holt_script *script) {
   return script->watch.was_interrupted;
+}
+
+bool holt_script_take_interruption(struct holt_script *script) {
+  struct holt_task *task = script->current;
+  if (task == NULL || !task->was_interrupted) return false;
+  task->was_interrupted = false;
+  return true;
 }

@@ -7,7 +7,6 @@ local errors = require("holt.errors")
 local extensions = require("holt.objects.txn.extensions")
 local leases = require("holt.objects.txn.leases")
 local object = require("holt.objects.object")
-local warnings = require("holt.objects.txn.warnings")
 
 local M = {}
 
@@ -123,17 +122,14 @@ end
 ---@param t holt.TxnRun
 ---@param draft holt.Draft
 ---@param state string How the body has ended: "writes", "checks", "reads" or "aborted".
----@param body function
 ---@param fence? integer
 ---@return holt.TxnOutcome
 ---@return any err
-function M.run(t, draft, state, body, fence)
+function M.run(t, draft, state, fence)
   if state == "aborted" then
     return "failed", t.abortion
   elseif state == "reads" then
     return "committed"
-  elseif state == "writes" and t.results and t.results[1] == false then
-    warnings.check_false("node:txn", t._wrapped or body, t.results[2])
   end
   if t.counters then
     counters.require_room(t, draft)
@@ -154,15 +150,14 @@ end
 ---@param t holt.TxnRun
 ---@param draft holt.Draft
 ---@param state string
----@param body function
 ---@param fence? integer
 ---@return holt.TxnOutcome
 ---@return any err
-function M.run_traced(t, draft, state, body, fence)
+function M.run_traced(t, draft, state, fence)
   local has_puts = state == "writes" and draft:next_puts(0) ~= nil
   local put_spans <close> = has_puts and hold(extensions.begin_spans(draft))
   local body_spans <close> = hold(t.spans)
-  local outcome, err = M.run(t, draft, state, body, fence)
+  local outcome, err = M.run(t, draft, state, fence)
   if put_spans then
     put_spans:conclude(outcome ~= "again", err) -- If the body runs again, its next commit has spans of its own.
   end

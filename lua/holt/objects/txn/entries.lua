@@ -3,6 +3,7 @@
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local counters = require("holt.objects.txn.counters")
+local invoke = require("holt.script.invoke")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
@@ -167,7 +168,8 @@ function Txn.insert(t, handle, key, value, opts)
   opts = opts ~= nil and options.check_trailing("t:insert", opts, INSERT_RULES[handle.kind]) or NO_OPTIONS
   local found = read(t, handle, "insert", key)
   if found ~= nil then
-    return false, found
+    t._found = found
+    return invoke.answer(false, found)
   end
   draft:set(place, box, key, value, expiry_of(t, place, handle, "t:insert", opts))
   return true

@@ -26,6 +26,7 @@ local READING = lists.set({ "get", "entry", "insert", "remove", "peek", "pop", "
 ---@field _last_lease? integer The fence of the lease that the body has used last, which has a condition already.
 ---@field _raised? any What the body has raised, at `_traceback`.
 ---@field _traceback? string
+---@field _found? any The present value that `t:insert` has last returned with `false`.
 ---@field _conflict? holt.TxnConflict Why its commit was refused.
 ---@field _turn? holt.UpdateTurn An update waits for it after a conflict.
 ---@field sizes? table<integer, integer> By place, the stored sizes of the objects that must not change.

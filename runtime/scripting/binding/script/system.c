@@ -272,6 +272,12 @@ static int l_was_interrupted(lua_State *L) {
   return 1;
 }
 
+/* take_interruption() -> whether the running task has got that error since it last asked */
+static int l_take_interruption(lua_State *L) {
+  lua_pushboolean(L, holt_script_take_interruption(holt_script_of(L)));
+  return 1;
+}
+
 /* checksum(before, text) -> CRC-32C of `text` that follows what has the checksum `before`; begin with 0 */
 static int l_checksum(lua_State *L) {
   size_t len;
@@ -422,6 +428,7 @@ void holt_binding_system(lua_State *L) {
                                        {"on_grace", l_on_grace},
                                        {"watch_counts", l_watch_counts},
                                        {"was_interrupted", l_was_interrupted},
+                                       {"take_interruption", l_take_interruption},
                                        {"checksum", l_checksum},
                                        {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);

@@ -2,6 +2,7 @@
 -- @module holt.workflow.engine.actions.steps
 local attempts = require("holt.workflow.engine.steps.attempts")
 local clock = require("holt.cluster.clock")
+local core = require("holt.core")
 local crashes = require("holt.workflow.engine.steps.crashes")
 local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
@@ -14,7 +15,6 @@ local replays = require("holt.workflow.engine.replay")
 local spans = require("holt.workflow.spans")
 local step_argument = require("holt.workflow.engine.steps.argument")
 local store = require("holt.workflow.store")
-local txn_warnings = require("holt.objects.txn.warnings")
 local undoing = require("holt.workflow.engine.steps.undoing")
 local unrecorded = require("holt.workflow.engine.steps.unrecorded")
 local workers = require("holt.jobs.worker")
@@ -51,6 +51,10 @@ end
 ---@return any why
 local function fill(run, call, record, ...)
   local first, why = ...
+  local failure = invoke.response_failure(first)
+  if failure then
+    first, why = nil, failure
+  end
   if why and not first and workers.has_caught_cancel(run.worker, why) then
     error(why, 0)
   elseif first == nil and errors.is(why) then
@@ -149,7 +153,7 @@ local function call_step(run, call, record)
   return fill(run, call, record, call_with(call.f, argument))
 end
 
--- Pass on what the body of a transaction has returned, with a warning if it has written and seems to have failed.
+-- Pass on what the body of a transaction has returned, unless it has written and returned `false, reason`.
 ---@param t any
 ---@param call holt.workflow.Call
 ---@param op_count integer Of the draft before the body.
@@ -157,8 +161,10 @@ end
 ---@return any ...
 local function check_answer(t, call, op_count, ...)
   local first, reason = ...
-  if first == false and t.draft:op_count() > op_count then
-    txn_warnings.check_false("w:txn", call.f, reason)
+  local has_reason = first == false and invoke.is_reason(reason, t._found)
+  if has_reason and t.draft:op_count() > op_count then
+    local mends = "nothing is written: call t:abort(reason) to abort, or return true first to commit"
+    error(("%s: its body has written, and %s"):format(core.place_of(call.f), invoke.describe_ambiguity(reason, mends)), 0)
   end
   return ...
 end

@@ -11,6 +11,7 @@ local core = require("holt.core")
 local determinism = require("holt.workflow.engine.replay.determinism")
 local errors = require("holt.errors")
 local history = require("holt.workflow.engine.calls.history")
+local invoke = require("holt.script.invoke")
 local options = require("holt.util.options")
 local passing = require("holt.workflow.engine.replay.passing")
 local store = require("holt.workflow.store")
@@ -231,6 +232,9 @@ local function ending_of(self, has_returned, value, why)
     return canceled or { kind = "raised", error = error_of(self, value) }
   elseif value == nil and why ~= nil then
     return { kind = "end", state = "failed", error = store.text_of(why) }
+  elseif value == false and invoke.is_reason(why) then
+    local mends = "return nil and the reason to fail and run the undos, or false alone to be done"
+    return canceled or { kind = "stuck", error = "its function " .. invoke.describe_ambiguity(store.text_of(why), mends) }
   end
   local bytes, err = store.pack(value)
   return bytes and { kind = "end", state = "done", value = bytes, input = value } or canceled
