@@ -47,9 +47,13 @@ local READS = {
   ["coroutine.wrap(function() return map:get('a') end)()"] = "t:get",
 }
 
-local function at_both(name, f)
+local function simulate(f)
+  test.sim("a shop", { script = test.write("shop.lua", SCRIPT), nodes = 1, clients = 1, seeds = 1, errors = "ignore" }, f)
+end
+
+local function scenario(name, f)
   it(name, function()
-    test.sim(name, { script = test.write("shop.lua", SCRIPT), nodes = 1, clients = 1, seeds = 1, errors = "ignore" }, function(s)
+    simulate(function(s)
       s:ready()
       for _, node in ipairs({ "n1", "c1" }) do
         f(function(code) return s:eval(node, code) end, s)
@@ -59,7 +63,7 @@ local function at_both(name, f)
 end
 
 describe("an isolated function", function()
-  at_both("raises at each direct read, names the mend, and writes nothing", function(eval)
+  scenario("raises at each direct read, names the mend, and writes nothing", function(eval)
     for read, instead in pairs(READS) do
       for _, way in ipairs({ "in_txn", "as_body" }) do
         local raised = eval(("%s(function() return %s end)"):format(way, read))
@@ -71,12 +75,12 @@ describe("an isolated function", function()
     assert.equal(0, eval("written:size()"))
   end)
 
-  at_both("names the line of the read", function(eval)
+  scenario("names the line of the read", function(eval)
     local raised = eval([[in_txn(load("local _ = 1\nlocal price = offline:get('a')", "@price.lua"))]])
     assert.matches("^price%.lua:2: map:get ", raised)
   end)
 
-  at_both("raises before it sends", function(eval, s)
+  scenario("raises before it sends", function(eval, s)
     eval("heard = {} node:on('sold', hear, { own = true }) assert(news:subscribe('sold', hear))")
     eval("assert(news:notify('sold', 'before')) holt.sleep(1)")
     for _, send in ipairs({ "node:emit", "news:notify", "news:publish" }) do
@@ -92,7 +96,32 @@ describe("an isolated function", function()
     assert.is_nil(eval("for entry in log:read { from = 'start' } do if entry.name == 'Sold' then return entry.hash end end"))
   end)
 
-  at_both("is the body of owner:txn and of w:txn too", function(eval)
+  it("sends nothing to a broker or a database", function()
+    simulate(function(s)
+      local seen = {}
+      local function note(command)
+        table.insert(seen, command)
+        return 1
+      end
+      s:stand_in("redis://cache", note)
+      s:stand_in("postgres://db", note)
+      s:stand_in("nats://broker")
+      s:stand_in("mqtt://broker")
+      s:ready()
+      s:eval("n1", [[
+        redis, db = holt.redis "redis://cache", holt.postgres "postgres://db/shop"
+        nats, mqtt = holt.nats "nats://broker", holt.mqtt "mqtt://broker"
+        assert(redis:call("INCR", "a") and db:execute("notify before"))]])
+      for _, send in ipairs({ "redis:call('PUBLISH', 'a', 'b')", "db:execute('notify inside')", "nats:publish('a', 'b')",
+        "mqtt:publish('a', 'b', { wait = false })" }) do
+        assert.matches(send:match("^%a*:(%a+)") .. " is not allowed", s:eval("n1", ("in_txn(function() %s end)"):format(send)))
+      end
+      s:run(1)
+      assert.same({ "INCR", "notify before" }, seen)
+    end)
+  end)
+
+  scenario("is the body of owner:txn and of w:txn too", function(eval)
     local raised = eval([[
       rooms:own(function(_, owner)
         owner:serve(function() return select(2, pcall(owner.txn, owner, function() return map:size() end)) end)
@@ -110,11 +139,11 @@ describe("an isolated function", function()
     assert.matches("node:emit .* use t:put$", sent)
   end)
 
-  at_both("stays isolated after an update in it has failed", function(eval)
+  scenario("stays isolated after an update in it has failed", function(eval)
     assert.matches("use t:get$", eval("in_txn(function() in_update(function() return 1 end) map:get('a') end)"))
   end)
 
-  at_both("may list jobs, export, read a journal and log", function(eval)
+  scenario("may list jobs, export, read a journal and log", function(eval)
     assert.same({ true, "letter", 1, "fig" }, { eval([[
       assert(queue:clear() and queue:put("letter") and map:set("a", 1))
       local hash = assert(log:emit("Sold", { sku = "fig" }))
@@ -126,7 +155,7 @@ describe("an isolated function", function()
       end)]]) })
   end)
 
-  at_both("lets other tasks read and send while it waits", function(eval)
+  scenario("lets other tasks read and send while it waits", function(eval)
     assert.same({ true, 7, true }, { eval([[
       assert(map:set("a", 7))
       local other

@@ -53,6 +53,7 @@ select start, oid, is_array from chain order by depth]]
 ---@param ... any
 ---@return holt.PostgresCall
 function M.new(what, pool, given, ...)
+  core.note_send(what)
   local sql, parameters, opts = given, table.pack(...), nil ---@type any, table, table?
   if type(given) == "table" then
     sql, opts = given[1], tables.merged(given)

@@ -77,6 +77,7 @@ function Redis:call(...)
   if getmetatable(self) ~= Redis then
     error("call is a method: call it with a colon, redis:call(…)", 2)
   end
+  core.note_send("redis:call")
   local words = { ... }
   for i = 1, math.max(1, select("#", ...)) do
     if type(words[i]) ~= "string" then

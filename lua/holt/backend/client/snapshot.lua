@@ -15,6 +15,8 @@ local targets = require("holt.backend.client.target")
 
 local M = {}
 
+local running = isolation.running
+
 local FEW_STAMPS = 16 -- so many go with each question, which saves a round trip when the member needs them
 local READS_MAX, QUESTION_BYTES = 4096, 1 << 20
 local NONE, ENDED = {}, {}
@@ -102,8 +104,8 @@ end
 local function come_back(snapshot, has_returned, ...)
   core.forbid_waits(true)
   current = snapshot
-  isolation.body = snapshot.body
-  isolation.txn = snapshot.txn
+  running.body = snapshot.body
+  running.txn = snapshot.txn
   local first, err = ...
   if not has_returned then
     error(first, 0)
@@ -133,10 +135,10 @@ function M.ask(target, name, ...)
   end
   local deadline = snapshot.series.deadline
   current = nil
-  snapshot.body = isolation.body
-  snapshot.txn = isolation.txn
-  isolation.body = false
-  isolation.txn = false
+  snapshot.body = running.body
+  snapshot.txn = running.txn
+  running.body = false
+  running.txn = false
   core.forbid_waits(false)
   return come_back(snapshot, pcall(call, target, deadline and math.max(0, deadline - core.now()) or timeout, name, ...))
 end
@@ -334,8 +336,8 @@ local function conclude(snapshot, outer, thread, is_resumed, mark, has_returned,
     spare.thread, limits[thread] = thread, nil
   else
     coroutine.close(thread)
-    isolation.body = false
-    isolation.txn = false
+    running.body = false
+    running.txn = false
   end
   core.forbid_waits(false)
   current = outer

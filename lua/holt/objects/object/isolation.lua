@@ -10,11 +10,12 @@ local options = require("holt.util.options")
 
 local M = {}
 
----The running body, or function of `update`. It is false while a client's body waits for a reply, because other tasks run then.
-M.body = false ---@type function|false
-
----The transaction of `M.body`. It is false for the function of `update`, which has no `t`.
-M.txn = false ---@type holt.TxnRun|false
+---These are not fields of the module, because a traceback would then name the script's function after its field.
+---@class holt.RunningBody
+---@field body function|false The body, or the function of `update`. It is false while a client's body waits, because other tasks run then.
+---@field txn holt.TxnRun|false The transaction of `body`. It is false for the function of `update`, which has no `t`.
+local running = { body = false, txn = false }
+M.running = running
 
 local ENTRY_READS = { get = "t:get", get_all = "t:get", entry = "t:entry", size = "t:size", is_empty = "t:size", page = "t:pairs",
   pairs = "t:pairs", keys = "t:pairs", values = "t:pairs" }
@@ -32,8 +33,8 @@ local READS = {
 ---@param call string
 ---@param problem string
 local function refuse(call, problem)
-  local t = M.txn
-  local body = t and t._wrapped or M.body --[[@as function]]
+  local t = running.txn
+  local body = t and t._wrapped or running.body --[[@as function]]
   if options.is_own(body) then
     return
   end
@@ -42,7 +43,7 @@ local function refuse(call, problem)
   error(("%s: %s is not allowed in %s, %s"):format(place, call, where, problem), 0)
 end
 
----A read of a script's handle calls this while `M.body` is set.
+---A read of a script's handle calls this while `running.body` is set.
 ---@param handle holt.Readable
 ---@param method string
 function M.check_read(handle, method)
@@ -52,14 +53,14 @@ function M.check_read(handle, method)
     return
   end
   local advice = "read it before, or use node:txn"
-  if M.txn and M.txn.node == handle.node then
+  if running.txn and running.txn.node == handle.node then
     advice = "use " .. instead
   end
   refuse(handle.kind .. ":" .. method, "because it would detect no conflict; " .. advice)
 end
 
 core.on_unblockable_send(function(call)
-  if M.body then
+  if running.body then
     refuse(call, "because it would send even if nothing is committed; send after the call has returned, or use t:put")
   end
 end)
@@ -69,8 +70,8 @@ end)
 ---@param has_returned boolean
 ---@return any ...
 local function leave(body, t, has_returned, ...)
-  M.body = body
-  M.txn = t
+  running.body = body
+  running.txn = t
   if not has_returned then
     error((...), 0)
   end
@@ -82,9 +83,9 @@ end
 ---@param value any
 ---@return any ...
 function M.call(f, value)
-  local outer_body, outer_txn = M.body, M.txn
-  M.body = f
-  M.txn = false
+  local outer_body, outer_txn = running.body, running.txn
+  running.body = f
+  running.txn = false
   return leave(outer_body, outer_txn, pcall(core.unblockable, f, value))
 end
 

@@ -13,6 +13,8 @@ local options = require("holt.util.options")
 
 local M = {}
 
+local running = isolation.running
+
 M.READ_RULES = { linearizable = { "boolean" }, stale = { "boolean" }, timeout = { "seconds" }, try = { "boolean" } }
 
 ---The options of a read that holt makes through a script's handle, for itself or as a part of another read.
@@ -134,7 +136,7 @@ function M.read_composed(self, method, opts, read, ...)
   if opts.stale then
     M.check_freshness(self.kind, method, opts)
   end
-  if isolation.body and not self.is_own and opts ~= M.OWN_READ then
+  if running.body and not self.is_own and opts ~= M.OWN_READ then
     isolation.check_read(self, method)
   end
   if is_stale(self, opts) or self.closed then
