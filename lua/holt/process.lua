@@ -89,7 +89,7 @@ function Child:wait(opts)
   end
   local result = { ok = code == 0 and not signal, code = not signal and code or nil, signal = signal }
   if signal then
-    invoke.note_failed_response(result, ("%s was ended by the signal %s"):format(self.name, signal), "code")
+    invoke.note_failed_response(result, ("%s was ended by the signal %s"):format(self.name, signal), "signal")
   elseif code ~= 0 then
     invoke.note_failed_response(result, ("%s has exited with the code %d"):format(self.name, code), "code")
   end

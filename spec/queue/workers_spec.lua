@@ -66,10 +66,11 @@ describe("a busy worker", function()
   it("follows a timeout that is set and removed between its jobs, and blames no later job for it", function()
     virtual(1, function(s, name)
       s:eval(name, FILL, 5)
-      s:eval(name, [[queue:work(function(n)
+      s:eval(name, [[queue:work(function(n, job)
         if n == 1 or n == 3 then return assert(queue:configure { timeout = n == 1 and 0.08, attempts = 1 }) end
         if n == 5 then return nil, "its own error" end
         done[#done + 1] = pcall(require("holt").sleep, 0.09)
+        if n == 2 then job:ack() end
       end)]])
       s:run(2)
       assert.same({ false, true }, s:eval(name, "done"))
