@@ -19,6 +19,14 @@ describe("the command line", function()
     assert.same(2, (output_of()))
   end)
 
+  it("exits with 1 if it cannot write what it generates", function()
+    local schema = nodes.write("a.proto", 'syntax = "proto3"; message A {}')
+    for _, words in ipairs({ "man", "completion bash", "--help", "types " .. schema }) do
+      local pipe <close> = assert(io.popen(("unset LD_PRELOAD; %s %s 2>&1 >/dev/full; echo $?"):format(nodes.executable, words)))
+      assert.matches("cannot write to standard output: No space left on device\n1\n$", pipe:read("a"))
+    end
+  end)
+
   it("groups the verbs of its help by task", function()
     assert.matches("\nBackground work:\n  queue [^\n]+\n  workflow ", select(2, output_of("--help")))
   end)

@@ -29,7 +29,7 @@ describe("a flag that a command would ignore", function()
 
   it("gets a warning from a benchmark of another suite #slow", function()
     assert_ends(0, "--transport has no effect", "bench", "journal", "--only=journal_durable_seq", "--transport=tls", "--seconds=0.1")
-    assert_ends(0, "warning: holt bench journal has no workload bus_raw_64B", "bench", "journal", "--only=bus_raw_64B")
+    assert_ends(2, "holt bench journal has no workload bus_raw_64B", "bench", "journal", "--only=bus_raw_64B")
   end)
 
   it("gets a warning at a local node, unless it comes from the environment", function()
@@ -38,7 +38,7 @@ describe("a flag that a command would ignore", function()
     assert_ends(0, "--channel has no effect without --connect", "status", control, "--channel=other")
     assert_ends(0, "--node has no effect with --control", "status", control, "--node=other")
     assert_ends(0, "--interval has no effect", "top", control, "--once", "--interval=2")
-    assert_ends(0, "--node has no effect with --check", "import", test.write("empty.ndjson", ""), "--check", "--node=other")
+    assert_ends(0, "--node has no effect with --check", "import", test.write("m", '{"object":"m","kind":"map"}'), "--check", "--node=other")
     local top = test.holt { env = { HOLT_KEYS = "absent.keys", HOLT_CHANNEL = "other", HOLT_NAME = "other" }, "top", control, "--once" }
     assert.equal(0, (top:wait()))
     assert.equal("", top:output("stderr"))

@@ -30,7 +30,7 @@ describe("holt import", function()
       { '{"object":"r","kind":"queue"}', '{"item":1,"key":"a\\u0000"}', 'line 6: "key" is a text of at most 1024 bytes and no zero' },
     }) do
       local words = table.remove(case)
-      local code, _, said = import(a, { QUEUE, '{"item":"new"}', MAP, '{"key":"a","value":1}', table.unpack(case) })
+      local code, _, said = import(a, { QUEUE, '{"item":"new"}', MAP, '{"key":"a","value":1}', table.unpack(case) }, "--replace")
       assert.equal(1, code, said)
       assert.matches(words .. ".*nothing was changed", said)
     end
@@ -38,15 +38,88 @@ describe("holt import", function()
     assert.same({ "kept" }, a:eval(DRAIN))
   end)
 
-  it("names unknown fields, once each; with --strict it stops for them", function()
+  it("refuses input of which it would drop a part, and an empty input", function()
     local a = start("a")
-    local lines = { QUEUE, '{"item":"a","priorty":1}', '{"item":"b","priorty":1,"colour":"red"}' }
-    assert.equal(1, (import(a, lines, "--strict")))
-    assert.same({}, a:eval(DRAIN))
-    local _, said = must(import(a, lines))
-    assert.matches('line 2: the field "priorty" is unknown, and ignored; did you mean "priority"%?\n[^\n]*line 3: the field "colour"', said)
-    assert.same({ "a", "b" }, a:eval(DRAIN))
-    assert.matches("warning: .* is empty", (select(2, must(import(a, {})))))
+    for words, lines in pairs({
+      ['line 3: the field "priorty" is unknown; did you mean "priority"%?'] = { QUEUE, '{"item":"a"}', '{"item":"b","priorty":1}' },
+      ['line 1: the field "colour" is unknown; remove it'] = { '{"object":"m","kind":"map","colour":"red"}', '{"key":1,"value":2}' },
+      ["line 3: queue 'q' appears a second time"] = { QUEUE, '{"item":"a"}', QUEUE },
+      ['line 2: give either "at" or "delay"'] = { QUEUE, '{"item":"a","at":1893456000,"delay":1}' },
+      ["is empty"] = {},
+      ["did the export fail"] = { "[]" },
+    }) do
+      local code, _, said = import(a, lines)
+      assert.equal(1, code, said)
+      assert.matches(words, said)
+    end
+    assert.equal(1, (import(a, { QUEUE, '{"item":1,"id":"x"}', '{"item":2,"id":"x"}' }, "--strict")))
+    assert.equal(0, a:eval("#node:objects()"))
+  end)
+
+  it("takes a job for the year 9999, and the exported job of any time", function()
+    local a = start("a")
+    must(import(a, { QUEUE, '{"item":1,"at":253402300799}', '{"item":2,"number":5,"at":1000000000000}' }, "--strict"))
+    assert.equal(2, a:eval("node:queue('q'):counts().delayed"))
+  end)
+
+  for state, code in pairs({
+    ready = "q:put('old')",
+    delayed = "q:put('old', { delay = 600 })",
+    leased = "q:put('old') and q:reserve()",
+  }) do
+    it(("deletes a %s job only with --replace"):format(state), function()
+      local a, lines = start("a"), { MAP, '{"key":"a","value":1}', QUEUE, '{"item":"new"}' }
+      a:eval(("q = node:queue('q', { visibility = 600 }) job = assert(%s)"):format(code))
+      local exit, _, said = import(a, lines)
+      assert.equal(1, exit)
+      assert.matches("queue 'q' has 1 job, .*%-%-replace.*nothing was changed", said)
+      assert.same({ 1, 0 }, a:eval(("{ q:counts().%s, (node:map('m'):size()) }"):format(state)))
+      must(import(a, lines, "--replace"))
+      assert.not_matches("old", (must(on(a, "export", "q"))))
+      assert.same({ "new" }, a:eval(DRAIN))
+    end)
+  end
+
+  describe("beside a producer", function()
+    -- A member that runs this code before each write of an import. `writes` counts them.
+    local function start_with(code)
+      local a = start("a")
+      a:eval(([[
+        q, writes = node:queue("q"), 0
+        local transfer = require("holt.api.transfer")
+        local answer = transfer.answer
+        function transfer.answer(asked, request)
+          if request.action == "write" then
+            writes = writes + 1
+            %s
+          end
+          return answer(asked, request)
+        end]]):format(code))
+      return a
+    end
+
+    it("keeps a job that arrives between the check and the write", function()
+      local a = start_with("assert(q:put('late'))")
+      local code, _, said = import(a, { QUEUE, '{"item":"new"}' })
+      assert.equal(1, code)
+      assert.matches("queue 'q' has 1 job, .*%-%-replace", said)
+      assert.same({ "late" }, a:eval(DRAIN))
+    end)
+
+    it("never empties a queue that keeps changing", function()
+      local a = start_with("assert(q:put('late')) assert(writes > 3 or q:pop())")
+      local code, _, said = import(a, { QUEUE, '{"item":"new"}' })
+      assert.equal(1, code)
+      assert.matches("queue 'q' keeps changing.*%-%-replace", said)
+      assert.same({ 3, 0 }, a:eval("{ writes, (q:size()) }"))
+    end)
+
+    it("names --replace if it is interrupted after the first step of a queue", function()
+      local a = start_with("if writes == 2 then assert(node:counter('m'):set(1)) end")
+      local code, _, said = import(a, { QUEUE, '{"item":"new"}', MAP, '{"key":"a","value":1}' })
+      assert.equal(1, code)
+      assert.matches("up to line 2 was imported; import again.*%-%-replace", said)
+    end)
   end)
 
   it("keeps the numbers and ids of jobs and dead letters in a used queue, and sends no reply for them", function()
@@ -55,7 +128,7 @@ describe("holt import", function()
       q = node:queue("q", { attempts = 1 })
       assert(q:put("kept", { reply = "r", priority = -1 }) and q:put("dead") and q:reserve():nack())
     ]])
-    must(import(a, { (must(on(a, "export", "q", "q.dead"))) }, "--strict"))
+    must(import(a, { (must(on(a, "export", "q", "q.dead"))) }, "--strict", "--replace"))
     assert.equal(0, nodes.holt("queue", "retry", "q", "1", "--control=" .. a.control):wait())
     assert.same({ "1", "0", 0 }, a:eval("{ q:reserve().id, q:reserve().id, (node:queue('r'):size()) }"))
   end)
@@ -81,7 +154,7 @@ describe("holt import", function()
     ]])
     local exported = must(on(a, "export", "q"))
     a:eval("assert(q:put('x', { id = 'lost', reply = 'r' }))")
-    must(import(a, { exported }))
+    must(import(a, { exported }, "--replace"))
     assert.same({ "lost", 0 }, a:eval("{ node:queue('r'):pop().id, (node:queue('r'):size()) }"))
   end)
 
@@ -125,7 +198,7 @@ describe("holt import", function()
       "[" .. table.concat(lines, ",") .. "]",
       (table.concat(lines, "\n"):gsub("[{,]", "%0\n  ")),
     }) do
-      must(import(a, { text }, "--strict"))
+      must(import(a, { text }, "--strict", "--replace"))
       assert.is_true(a:eval([[
         local first = assert(node:queue("q"):reserve())
         return first.body == "a" and first.id == "7" and node:queue("q"):size() == 0 and first:ack() and node:queue("q"):pop() == "\255"]]))
@@ -155,6 +228,17 @@ describe("holt import", function()
     end
     must(import(a, lines))
     assert.is_true(a:eval("for i = 1, 40 do assert(node:map('m'):get(i) == ('x'):rep(500000) .. i) end return true"))
+  end)
+end)
+
+describe("holt export", function()
+  it("exits with 1 if it leaves out an object that was named", function()
+    local a = start("a")
+    a:eval("assert(node:counter('c'):set(5)) door = node:lock('door', { cancel = false })")
+    local code, out, said = on(a, "export", "c", "lock:door")
+    assert.same({ 1, '{"object":"c","kind":"counter","number":5}' }, { code, out })
+    assert.matches("only 1 of the 2 named objects", said)
+    assert.equal(0, (on(a, "export")))
   end)
 end)
 

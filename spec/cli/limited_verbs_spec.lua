@@ -78,6 +78,43 @@ describe("verbs that look for nodes", function()
     assert.is_true(b:is_running())
   end)
 
+  describe("without a file", function()
+    local FOR_ALL = { { "down" }, { "reload", "--all" }, { "restart", "--all" } }
+
+    local function holt_in(directory, ...)
+      local program = nodes.holt({ directory = directory, ... })
+      return program:wait(), program:output("stderr")
+    end
+
+    it("refuse to choose among several topologies, and holt down --all stops them all", function()
+      local a, b = up("a.lua", "a"), up("b.lua", "b")
+      for _, words in ipairs(FOR_ALL) do
+        local code, said = holt_in(nodes.folder(), table.unpack(words))
+        assert.equal(2, code, said)
+        assert.matches("several topologies are running.*/a%.lua, .*/b%.lua", said)
+      end
+      assert.equal(1, select(2, a:output():gsub("begun", "")))
+      assert.equal(2, (holt_in(nodes.folder(), "down", "--all", "a.lua")))
+      assert.equal(0, (holt_in(nodes.folder(), "down", "--all")))
+      assert.same({ 0, 0 }, { (a:wait()), (b:wait()) })
+    end)
+
+    it("leave another project alone when that of this directory has ended", function()
+      local other = up("shop.lua", "shop")
+      local ended = nodes.write("trial/topology.lua", "return {}"):match("^(.*)/")
+      for _, words in ipairs(FOR_ALL) do
+        local code, said = holt_in(ended, table.unpack(words))
+        assert.equal(2, code, said)
+        assert.matches("topology.lua of this directory is not running, but .*/shop%.lua is", said)
+      end
+      assert.equal(1, select(2, other:output():gsub("begun", "")))
+      nodes.write("topology.lua", "return {}")
+      assert.equal(0, (holt_in(nodes.folder(), "reload", "--all")))
+      assert.equal(0, (holt_in(nodes.folder(), "down")))
+      assert.equal(0, (other:wait()))
+    end)
+  end)
+
   describe("while all nodes of holt up are down", function()
     local function up_without_nodes(file, env)
       nodes.write("broken.lua", "error('broken at once')")

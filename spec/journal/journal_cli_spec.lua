@@ -88,9 +88,9 @@ describe("holt journal", function()
     '{"name":"Hello","payload":{"from":"2"}}',
   }, "\n")
 
-  it("tells a bad line by its number, and the rest goes on", function()
+  it("tells a bad line by its number, goes on, and ends with 5", function()
     local list, talk, code = run(BAD, schema())
-    assert.same(0, code)
+    assert.same(5, code)
     assert.same({ "1", "2" }, payloads(list, "Hello", "from"))
     local told = { "line 2: not a line of JSON", "line 3: .*Nobody", "line 4: .*from", "line 5: expected", "line 6:" }
     for _, line in ipairs(told) do
@@ -179,17 +179,31 @@ describe("holt journal", function()
     taken.process.stdin:close()
   end)
 
-  it("ends quietly when nobody reads its output any more", function()
-    local lines = {}
-    for i = 1, 5000 do
-      lines[i] = ('{"name":"Hello","payload":%d}'):format(i)
+  it("ends when its output is closed: with 1 in the middle of its input, and quietly without input", function()
+    local LINE = ('{"name":"Hello","payload":"%s"}'):format(("x"):rep(200)) -- A thousand of them are more than a pipe takes.
+    local function into_head(before, flags)
+      local command = "unset LD_PRELOAD; exec 3>&1; { %s %s journal --codec json --data %s %s 2>&3; echo exit $? >&3; } | head -1000 >%s"
+      local pipe <close> = assert(io.popen(command:format(before, nodes.executable, db(), flags, nodes.write("head", ""))))
+      return pipe:read("a")
     end
-    local path = nodes.write("lines", table.concat(lines, "\n") .. "\n")
-    local command = "unset LD_PRELOAD; %s journal --codec json --data %s <%s 2>&1 | head -3; echo done"
-    local pipe = assert(io.popen(command:format(nodes.executable, db(), path)))
-    local text = pipe:read("a")
-    pipe:close()
-    assert.same('{"name":"Hello","payload":1}\n{"name":"Hello","payload":2}\n{"name":"Hello","payload":3}\ndone\n', text)
+    local said = into_head(("yes '%s' 2>/dev/null |"):format(LINE), "")
+    local taken = tonumber(said:match("^holt: the output is closed, so the input after line (%d+) is not written;[^\n]*\nexit 1\n$"))
+    assert.equal(assert(taken, said), #run("", "export", "--data", db()))
+    assert.equal("exit 0\n", into_head("", "--from-scratch </dev/null"))
+  end)
+
+  it("ends with 5 at a signal if it has refused a line", function()
+    local program = nodes.holt({ input = true, "journal", "--codec", "json", "--data", db() })
+    program.process.stdin:write('{"name":\n{"name":"Hello","payload":2}\n')
+    program:wait_output('"payload":2')
+    program.process:kill("TERM")
+    assert.equal(5, (program:wait()))
+  end)
+
+  it("ends with 1 if its input is cut off, and keeps the items before the cut", function()
+    local list, talk, code = run('[{"name":"Hello","payload":{"from":"1"}},', schema())
+    assert.same({ 1, { "1" } }, { code, payloads(list, "Hello", "from") })
+    assert.matches("the input is cut off in line 1", talk)
   end)
 
   describe("at a terminal", function()

@@ -84,7 +84,7 @@ describe("shared objects that are carried away", function()
     local _, before = on(a, "export")
     assert.truthy(utf8.len(before))
     for _ = 1, 2 do
-      assert.equal(0, (on(b, "import", file)))
+      assert.equal(0, (on(b, "import", file, "--replace")))
       assert_filled(b)
     end
   end)

@@ -20,15 +20,15 @@ describe("the shell", function()
     assert.same({ 300, 200, 200 }, a:eval("return { claims:get('ahead').due, claims:get('behind').due, claims:get('gone').due }"))
   end)
 
-  it("warns when an import replaces a queue that has been in use, or has a time in milliseconds", function()
+  it("warns when an import replaces a queue that has been in use, and refuses a time in milliseconds", function()
     local a, head = carry.start("a"), '{"object":"q","kind":"queue"}\n'
     local file = nodes.write("q.ndjson", head .. '{"item":1}\n{"item":2}')
     a:eval("q = node:queue('q') assert(q:pause() and q:resume())")
     assert.not_matches("warning", (select(2, must(on(a, "import", file)))))
     a:eval("assert(q:reserve():ack())")
-    assert.matches("warning: queue 'q' has been in use.*%(1 now%).*run again", (select(2, must(on(a, "import", file)))))
+    assert.matches("warning: queue 'q' has been in use.*%(1 now%).*run again", (select(2, must(on(a, "import", file, "--replace")))))
     file = nodes.write("ms.ndjson", head .. '{"item":1,"at":1000000000000}')
-    assert.matches("line 2: .*not milliseconds", (select(2, must(carry.holt("import", file, "--check")))))
+    assert.matches("line 2: .*not milliseconds.*1 line is wrong", (select(3, carry.holt("import", file, "--check"))))
   end)
 
   it("imports an operator's rate, which the first start of the script then leaves", function()

@@ -21,6 +21,7 @@ describe("a command at a node with rules", function()
       hub = {},
       cron = { "--allow=use shop", "--allow=read stock" },
       auditor = { "--allow=use shop", "--allow=read >" },
+      loader = { "--allow=use shop", "--allow=write mail" },
       gauge = { "--allow=emit readings.>" },
     }) do
       assert.equal(0, (holt("keys", "issue", name, "--dir", dir, table.unpack(rules))))
@@ -42,9 +43,12 @@ describe("a command at a node with rules", function()
   it("export says that unreadable objects are left out, unless it may read all or names its objects", function()
     local hub = start_hub()
     local code, said, lines = holt("export", "--connect", hub:address(), keys("cron"))
-    assert.equal(0, code)
-    assert.matches("warning: .*may not read are left out; exported: 1%.", said)
+    assert.equal(1, code)
+    assert.matches("may not read are left out; exported: 1%.", said)
     assert.matches("tea", lines)
+    local path = test.write("backup.ndjson", "of last night")
+    assert.equal(1, (holt("export", "--output", path, "--connect", hub:address(), keys("cron"))))
+    assert.equal(lines .. "\n", require("holt.file").read(path))
     assert.same({ 0, "" }, { table.unpack({ holt("export", "stock", "--connect", hub:address(), keys("cron")) }, 1, 2) })
     assert.same({ 0, "" }, { table.unpack({ holt("export", "--connect", hub:address(), keys("auditor")) }, 1, 2) })
     assert.same({ 0, "" }, { table.unpack({ holt("export", "--control", hub.control) }, 1, 2) })
@@ -54,8 +58,22 @@ describe("a command at a node with rules", function()
     local client = test.start { name = "cron", listen = false, connect = { start_hub() }, flags = { keys("cron") },
       script = 'node = require("holt").node { client = true }' }
     local code, said = holt("export", "--control", client.control)
-    assert.equal(0, code)
+    assert.equal(1, code)
     assert.matches("left out; exported: 1%.", said)
+  end)
+
+  it("import at a client needs --replace for a queue with jobs, and no permission but to write it", function()
+    local hub = start_hub()
+    hub:eval("assert(node:queue('mail'):push('old'))")
+    local client = test.start { name = "loader", listen = false, connect = { hub }, flags = { keys("loader") },
+      script = 'node = require("holt").node { client = true }' }
+    local file = test.write("mail.ndjson", '{"object":"mail","kind":"queue"}\n{"item":"new"}')
+    local code, said = holt("import", file, "--control", client.control)
+    assert.equal(1, code)
+    assert.matches("has 1 job.*%-%-replace", said)
+    assert.equal("old", hub:eval("node:queue('mail'):peek()"))
+    assert.equal(0, (holt("import", file, "--replace", "--control", client.control)))
+    assert.equal("new", hub:eval("node:queue('mail'):peek()"))
   end)
 
   it("emit fails with denied, and the emit of the test kit does not", function()

@@ -413,17 +413,18 @@ end
 
 ---The same without effect: the command passes every check on its way, and then fails by its condition.
 ---For a queue that has ever had a job, `replaces` is the number of jobs that it has now.
----A queue that would be replaced also gets its `revision`.
+---A queue that would be replaced also gets its `revision`, unless this node could not read the queue.
 ---`holt import` of 0.9.0 needs `version` in the answer: without it, it takes the node for an old one and omits parts of its input.
 function actions.try(node, request)
   local answer = write_all(node, request, NEVER)
   answer.version = core.constants.limit.version
   if request.kind == "queue" and not answer.code and not request.merges then
     local found, err = registry.find(node, request.name, true)
-    if not err then
+    local view <close>, about = core.queue_view(node, request.name)
+    local is_counted = view or not found
+    if is_counted and not err then
       answer.revision = found and found.revision or 0
     end
-    local view <close>, about = core.queue_view(node, request.name)
     answer.replaces = view and about.next > 0 and about.size or nil
   end
   return answer

@@ -337,7 +337,7 @@ function verb.run(values, arguments)
     no_effect.warn(values, { "transport" }, "outside holt bench bus")
   end
   if values.only and not lists.find(WORKLOADS[what], values.only) then
-    term.say("warning: holt bench %s has no workload %s; there are: %s", what, values.only, table.concat(WORKLOADS[what], ", "))
+    term.stop(2, "holt bench %s has no workload %s; there are: %s", what, values.only, table.concat(WORKLOADS[what], ", "))
   end
   local has_failovers = what == "cluster" and (values.only or "cluster_failover") == "cluster_failover"
   if not has_failovers then

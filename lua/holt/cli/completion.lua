@@ -40,7 +40,7 @@ function verb.run(values, arguments, _, entries)
   if not lists.find(SHELLS, arguments[1]) then
     term.stop(2, "completion: name a supported shell; there are: %s", table.concat(SHELLS, ", "))
   end
-  io.stdout:write(require("holt.cli.completion." .. arguments[1])(entries()))
+  term.write(require("holt.cli.completion." .. arguments[1])(entries()))
   return 0
 end
 

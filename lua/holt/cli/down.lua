@@ -14,13 +14,15 @@ local LOOK = 0.05 -- seconds between two checks whether a process has ended
 local verb = {
   name = "down",
   usage = "holt down [FILE] [options]",
-  summary = "Stop the nodes that were started by holt up. Without FILE, it stops all such nodes of your user. Nodes started by holt run "
-    .. "keep running.",
+  summary = "Stop the nodes that were started by holt up. FILE is required if several topologies are running, or if this directory "
+    .. "has a topology.lua and the running one is in another directory. Nodes started by holt run keep running.",
   examples = {
-    { "holt down", "stop everything that holt up is running on this machine" },
+    { "holt down", "stop the only running topology" },
     { "holt down topology.lua", "select only the nodes of this topology file" },
+    { "holt down --all", "stop everything that holt up is running on this machine" },
   },
   flags = {
+    { "all", help = "stop all topologies of your user" },
     asking.TOPOLOGY,
     asking.SOCKETS,
     { "cluster", key = "cluster_name", value = "NAME", help = "stop only the topologies that run this cluster" },
@@ -81,10 +83,23 @@ local function launchers_of_cluster(values)
   return lists.filter(launchers(anywhere, nodes), function(up) return lists.find_by(own, "up", up.pid) ~= nil end)
 end
 
+---@param values table
+---@param list { topology: string }[] Launchers.
+local function require_one_project(values, list)
+  if not values.all then
+    launched.require_one_project(values, lists.pluck(list, "topology"), "nothing was stopped. Run holt down FILE, or holt down --all")
+  end
+end
+
 function verb.run(values, arguments)
   no_effect.override_file(values, "topology", arguments[1])
+  if values.all and values.topology then
+    term.stop(2, "down: give either --all or a topology file")
+  end
   values.timeout = values.timeout or asking.TIMEOUT
-  for _, up in ipairs(launched.read_pid_files(values)) do
+  local with_pid_file = launched.read_pid_files(values)
+  require_one_project(values, with_pid_file) -- This comes first, so that a suspended launcher of another project stays suspended.
+  for _, up in ipairs(with_pid_file) do
     if not values.cluster_name then
       resume(up.pid)
     elseif launched.is_suspended(up.pid) then
@@ -95,6 +110,7 @@ function verb.run(values, arguments)
   if #list == 0 then
     term.stop(1, "no running node started by `holt up` was found %s; holt ps lists running nodes", asking.where(values))
   end
+  require_one_project(values, list)
   local code = 0
   for _, up in ipairs(list) do
     resume(up.pid)

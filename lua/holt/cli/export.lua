@@ -198,8 +198,9 @@ local function run(carrier, names, path)
   end
   export_runs.warn(needed, exported, names)
   if is_limited then
-    term.say("export: warning: objects that this certificate may not read are left out; exported: %d. Name the objects to make a "
-      .. "denied one an error", count)
+    transfer.fail("objects that this certificate may not read are left out; exported: %d. Name the objects that you want", count)
+  elseif names[1] and count < #chosen then
+    transfer.fail("only %d of the %d named objects were exported; leave out the other names", count, #chosen)
   end
   return 0
 end

@@ -6,7 +6,7 @@
 -- - Only then are the steps written; the node splits a step that is too large for one entry of its log. If one fails, the message names
 --   the last line that was imported.
 -- - Entries of maps and records and the number of a counter are set, and a queue is emptied first: a repeated import doubles nothing,
---   but it brings back the jobs that have finished meanwhile. A queue that has been in use gets a warning.
+--   but it brings back the jobs that have finished meanwhile. A queue that has jobs needs --replace, and a used one gets a warning.
 -- - Workflows are merged and not replaced: see holt.cli.lib.transfer.import_passes.
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
@@ -28,11 +28,16 @@ local GUARDED_TRIES = 3
 local REACHED_QUEUES = { "reply", "own_dead" } -- A job needs the permission to write the queues in these fields, so each is tried.
 local TOLD_MAX = 20 -- wrong lines, and warnings
 local IN_USE = "queue '%s' has been in use: the import replaces its jobs (%d now), and jobs of the input that have finished here run again"
+local HAS_JOBS = "queue '%s' has %d job%s, which the import would delete; give --replace to allow that"
+local MAY_HAVE_JOBS = "queue '%s' %s, so it may have jobs that the import would delete; give --replace to allow that"
+local NEEDS_REPLACE = "; the next import needs --replace if this one has written jobs"
 local HALF_DONE = "only a part was imported, and the workflows of the input may be paused; fix the cause, and import again to finish"
 local NOTHING = passes.NOTHING
 
 ---@class holt.Import
 ---@field spool? holt.Spool The steps; nil if the input is only checked.
+---@field may_replace? boolean The jobs of a queue may be deleted.
+---@field has_begun_queue? boolean A step that replaces a queue has been sent.
 ---@field objects holt.ImportedObject[]
 ---@field largest table<holt.ImportedObject, table<string, { line: integer, item: string }>> For each sort of operation.
 ---@field steps_left table<string, integer> The steps in the spool that are not sent yet, by the name of their object.
@@ -129,10 +134,6 @@ function Import:read(file, path)
     end
   end
   self:end_object(number)
-  if #self.objects == 0 and self.wrong == 0 then
-    self.doubts = self.doubts + 1
-    term.say("import: warning: %s is empty; did the export fail?", path)
-  end
 end
 
 -- Read everything; stops unless all lines are good.
@@ -148,6 +149,8 @@ function Import:check(file, path, is_strict)
   elseif self.wrong > 0 then
     local count = self.wrong == 1 and "1 line is" or ("%s%d lines are"):format(self.wrong == TOLD_MAX and "at least " or "", self.wrong)
     transfer.fail("%s wrong; nothing was changed", count)
+  elseif #self.objects == 0 then
+    transfer.fail("%s is empty, so nothing was changed; did the export fail?", path)
   elseif self.doubts > 0 and is_strict then
     transfer.fail("--strict rejects input that causes warnings; nothing was changed")
   elseif self.doubts > TOLD_MAX then
@@ -176,8 +179,58 @@ local function send(carrier, action, of, items, steps_left, revision)
   return ok, answer
 end
 
--- Send the step that empties a queue, if no run has put a job there since the last check. A busy queue overtakes every check; it is
--- replaced if none of them has found a job of a run.
+---@param exit integer
+---@param done string
+---@param format string
+local function stop(exit, done, format, ...)
+  error({ message = ("%s; %s"):format(format:format(...), done), exit = exit }, 0)
+end
+
+-- Whether the import replaces the jobs of this object.
+---@param of holt.ImportedObject
+---@return boolean
+local function is_replaced(of)
+  return of.kind == "queue" and not passes.role_of(of)
+end
+
+-- Stop unless the queue is known to have no job.
+---@param of holt.ImportedObject
+---@param present { replaces?: integer, revision?: integer } The answer to a try.
+---@param done string
+local function require_empty(of, present, done)
+  local count = present.replaces or 0
+  if count > 0 then
+    stop(1, done, HAS_JOBS, of.name, count, count == 1 and "" or "s")
+  elseif not present.revision then
+    stop(1, done, MAY_HAVE_JOBS, of.name, "could not be read")
+  end
+end
+
+-- Send the first step of a queue that must be empty. The step applies only at the revision at which the queue was seen empty.
+---@param carrier holt.Carrier
+---@param of holt.ImportedObject
+---@param items string
+---@param steps_left integer
+---@param done string
+---@return boolean has_answered
+---@return table answer
+local function fill(carrier, of, items, steps_left, done)
+  for _ = 1, GUARDED_TRIES do
+    local has_tried, present = send(carrier, "try", of, NOTHING)
+    if not has_tried or present.code then
+      stop(present.exit or asking.EXIT[present.code] or 1, done, "queue '%s': %s", of.name, present.message)
+    end
+    require_empty(of, present, done)
+    local ok, answer = send(carrier, "write", of, items, steps_left, present.revision)
+    if answer.code ~= "contended" then
+      return ok, answer
+    end
+  end
+  return false, stop(1, done, MAY_HAVE_JOBS, of.name, "keeps changing")
+end
+
+-- With --replace: send the step that empties a queue, if no run has put a job there since the last check. A busy queue overtakes every
+-- check; it is replaced if none of them has found a job of a run.
 ---@param carrier holt.Carrier
 ---@param of holt.ImportedObject
 ---@param items string
@@ -203,18 +256,11 @@ local function replace(carrier, of, items, steps_left, done)
   return send(carrier, "write", of, items, steps_left)
 end
 
----@param exit integer
----@param done string
----@param format string
-local function stop(exit, done, format, ...)
-  error({ message = ("%s; %s"):format(format:format(...), done), exit = exit }, 0)
-end
-
 -- Stop unless the cluster would take this operation.
 ---@param carrier holt.Carrier
 ---@param of holt.ImportedObject
 ---@param sample { line: integer, item: string }
----@return integer? replaces The jobs of a queue that has been in use.
+---@return { replaces?: integer, revision?: integer } present `replaces` counts the jobs of a queue that has been in use.
 local function try(carrier, of, sample)
   local ok, answer = send(carrier, "try", of, sample.item)
   if not ok then
@@ -222,7 +268,7 @@ local function try(carrier, of, sample)
   elseif answer.code then
     stop(asking.EXIT[answer.code] or 1, "nothing was changed", "line %d: %s [%s]", sample.line, answer.message, answer.code)
   end
-  return answer.replaces
+  return answer
 end
 
 ---@param carrier holt.Carrier
@@ -233,15 +279,25 @@ function Import:try(carrier)
       samples[#samples + 1] = sample
     end
     tables.sort_by(samples, "line")
-    local replaces
+    local present = {}
     for _, sample in ipairs(samples) do
-      replaces = try(carrier, of, sample)
+      present = try(carrier, of, sample)
     end
-    if replaces then
+    if is_replaced(of) and not self.may_replace then
+      require_empty(of, present, "nothing was changed")
+    end
+    if present.replaces then
       import_runs.check(carrier, of, "nothing was changed")
-      term.say("import: warning: " .. IN_USE, of.name, replaces)
+      term.say("import: warning: " .. IN_USE, of.name, present.replaces)
     end
   end
+end
+
+-- What the message of an interrupted import ends with.
+---@param progress string
+---@return string
+function Import:with_advice(progress)
+  return self.has_begun_queue and progress .. NEEDS_REPLACE or progress
 end
 
 ---@param carrier holt.Carrier
@@ -249,7 +305,7 @@ end
 ---@param has_workflows boolean
 function Import:write_pass(carrier, pass, has_workflows)
   local last, is_begun = 0, {}
-  local function done(code)
+  local function progress(code)
     if has_workflows then
       return HALF_DONE
     elseif code == "full" then
@@ -258,15 +314,20 @@ function Import:write_pass(carrier, pass, has_workflows)
     end
     return last == 0 and "no earlier line was imported" or ("everything up to line %d was imported; import again to finish"):format(last)
   end
+  local function done(code)
+    return self:with_advice(progress(code))
+  end
   local function write(of, lines, items)
     local function line(i)
       return (string.unpack("<i8", lines, 8 * i - 7))
     end
     self.steps_left[of.name] = math.max(0, self.steps_left[of.name] - 1)
     local ok, answer
-    if of.kind == "queue" and not (is_begun[of.name] or passes.role_of(of)) then
+    if is_replaced(of) and not is_begun[of.name] then
+      local begin = self.may_replace and replace or fill
+      ok, answer = begin(carrier, of, items, self.steps_left[of.name], done())
       is_begun[of.name] = true
-      ok, answer = replace(carrier, of, items, self.steps_left[of.name], done())
+      self.has_begun_queue = true
     else
       ok, answer = send(carrier, "write", of, items, self.steps_left[of.name])
     end
@@ -293,7 +354,7 @@ function Import:write(carrier)
   local function switch(of, item)
     local ok, answer = send(carrier, "write", of, item)
     if not ok or answer.code then
-      stop(answer.exit or asking.EXIT[answer.code] or 1, HALF_DONE, "queue '%s': %s", of.name, answer.message)
+      stop(answer.exit or asking.EXIT[answer.code] or 1, self:with_advice(HALF_DONE), "queue '%s': %s", of.name, answer.message)
     end
   end
   local has_workflows = lists.filter(self.objects, passes.role_of)[1] ~= nil
@@ -319,13 +380,13 @@ end
 ---@return integer
 local function run(values, arguments)
   if values.check then
-    no_effect.warn(values, { "node", "control", "timeout" }, "with --check, which contacts no node")
+    no_effect.warn(values, { "node", "control", "timeout", "replace" }, "with --check, which contacts no node")
     no_effect.warn({ cluster = values.cluster_name }, { "cluster" }, "with --check, which contacts no node")
   end
   local file = (arguments[1] or "-") == "-" and io.stdin or transfer.must(io.open(arguments[1], "r"))
   local steps <close> = not values.check and spool.new() or nil
   local import = setmetatable({ spool = steps, objects = {}, largest = {}, entries = 0, wrong = 0, doubts = 0, items = {}, lines = {},
-    bytes = 0, steps_left = {} }, Import)
+    bytes = 0, steps_left = {}, may_replace = values.replace }, Import)
   import:check(file, file == io.stdin and "standard input" or arguments[1], values.strict)
   local told = ("import: %d objects, %d entries"):format(#import.objects, import.entries)
   if values.check then
@@ -345,7 +406,7 @@ return {
   name = "import",
   usage = "holt import [FILE] [options]",
   summary = "Import shared objects from the output of holt export. All lines are validated first, and then written in batches. Entries and "
-    .. "counters are overwritten. A queue's jobs are replaced, which brings back jobs that have finished since the export.",
+    .. "counters are overwritten. A queue must be empty, unless you give --replace. Jobs that have finished since the export come back.",
   examples = {
     { "holt import shop.ndjson --node n1", "import a file" },
     { "holt export stock --node n1 | holt import --node m1", "copy an object from one cluster to another" },
@@ -353,7 +414,8 @@ return {
   },
   flags = asking.flags(
     { "check", help = "only validate the input; does not contact a node" },
-    { "strict", help = "import nothing if the input causes a warning, such as for an unknown field" }
+    { "replace", help = "delete the jobs that a queue of the input has now" },
+    { "strict", help = "import nothing if a job would be left out because an earlier one has its id" }
   ),
   arguments = { min = 0, max = 1, names = "[FILE]" },
   run = run,

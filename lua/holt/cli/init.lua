@@ -105,7 +105,7 @@ local function dispatch(argv)
     term.print("holt " .. core.version .. (core.commit ~= "" and (" (%s)"):format(core.commit) or ""))
     return 0
   elseif name == "--help" or name == "-h" or (name == "help" and not argv[2]) then
-    io.stdout:write(general_help())
+    term.write(general_help())
     return 0
   elseif name == "help" then
     return dispatch({ argv[2], "--help" })
@@ -126,7 +126,7 @@ local function dispatch(argv)
   if not values then
     return term.stop(2, "%s: %s", name, arguments)
   elseif values.help then
-    io.stdout:write(args.help(verb, function(word) return inner_verb(name, word) end))
+    term.write(args.help(verb, function(word) return inner_verb(name, word) end))
     return 0
   end
   if values.log_format then

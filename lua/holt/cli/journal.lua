@@ -30,7 +30,7 @@ local verb = {
     { "cursor", value = "NAME", help = 'name of the cursor that stores the read position (default: "holt journal")' },
     { "skip", value = "POSITION", help = "skip unreadable entries up to this position", kind = "integer", min = 1 },
     { "meta", help = "with --no-repl: also print hash, author, sequence, holder, node, time and position" },
-    { "strict", help = "with --no-repl: exit with 5 at the first rejected line" },
+    { "strict", help = "with --no-repl: stop at the first rejected line; the exit code is 5 also without this flag" },
     { "log-level", value = "LEVEL", values = LEVELS,
       help = "trace, debug, info, warn, error or silent (default: warn; env: HOLT_LOG_LEVEL)" },
     { "log-format", value = "FORMAT", values = { "text", "json" },
@@ -41,7 +41,7 @@ local verb = {
 }
 
 -- SIGTERM and SIGINT: close and end; the second one ends at once.
-local function watch_signals(log)
+local function watch_signals(log, outcome)
   local is_ending = false
   local function on_signal()
     if is_ending then
@@ -49,7 +49,7 @@ local function watch_signals(log)
     end
     is_ending = true
     core.go(function()
-      core.exit(open.leave(log, 0))
+      core.exit(open.leave(log, outcome.exit))
     end)
   end
   signals.on_end(on_signal, on_signal)
@@ -85,12 +85,16 @@ function verb.run(values, arguments)
       return open.leave(log, open.fail(err))
     end
   end
-  local leave = watch_signals(log)
+  local outcome = { exit = 0 } ---@type holt.JournalOutcome
+  local leave = watch_signals(log, outcome)
   local is_prompt = not values.no_repl and core.is_terminal(0) and core.is_terminal(1)
+  local ok, result
   if is_prompt then
     no_effect.warn(values, { "meta", "strict" }, "at the prompt; add --no-repl")
+    ok, result = pcall(require("holt.cli.journal.prompt").run, log, values, leave)
+  else
+    ok, result = pcall(require("holt.cli.journal.stream").run, log, values, outcome)
   end
-  local ok, result = pcall(require(is_prompt and "holt.cli.journal.prompt" or "holt.cli.journal.stream").run, log, values, leave)
   if not ok and errors.is(result) and (result.code == "canceled" or (result.code == "closed" and log.closed)) then
     return nil -- we are ending already
   end

@@ -1,6 +1,7 @@
 --- holt man: the manual page, made of the same tables as --help.
 local catalog = require("holt.cli.lib.help.catalog")
 local core = require("holt.core")
+local term = require("holt.cli.lib.term")
 
 local verb = {
   name = "man",
@@ -135,7 +136,7 @@ function verb.text(entries)
 end
 
 function verb.run(_, _, _, entries)
-  io.stdout:write(verb.text(entries()))
+  term.write(verb.text(entries()))
   return 0
 end
 

@@ -1,6 +1,7 @@
 --- holt reload: a running node takes its script anew, without dropping links; with --all one node after the other.
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
+local launched = require("holt.cli.lib.launch.launched")
 local lists = require("holt.util.lists")
 local no_effect = require("holt.cli.lib.no_effect")
 local questions = require("holt.control.questions")
@@ -24,7 +25,8 @@ local verb = {
     control_flag,
     asking.CLUSTER,
     { "timeout", value = "SECONDS", help = "how long to wait for a node to reload (default: 35)", kind = "seconds" },
-    { "all", help = "reload all nodes on this machine, each after the previous one is ready again" },
+    { "all", help = "reload all nodes on this machine, each after the previous one is ready again; needs --topology where holt down "
+      .. "needs FILE" },
     { "force", help = "reload even if open workflow runs have a replay mismatch; those runs wait for compatible code" },
     asking.TOPOLOGY,
     asking.SOCKETS,
@@ -51,7 +53,17 @@ local function order_of(found)
   return found.name:gsub("%d+", function(digits) return ("0"):rep(20 - #digits) .. digits end) .. "\0" .. found.path
 end
 
--- One node of each process that runs a script. A node that does not answer stops the verb before any reload.
+-- The node's answer to a question. A node that does not answer stops the verb before any reload.
+---@param found holt.Running
+---@param question string
+---@param values table
+---@return any[]
+local function must_answer(found, question, values)
+  local answer, err = found.client:request({ op = "eval", code = question }, values.timeout or asking.TIMEOUT)
+  return answer or term.stop(1, "%s does not answer: %s; no node was reloaded", found.name, tostring(err))
+end
+
+-- One node of each process that runs a script.
 ---@param values table
 ---@return holt.Running[]
 local function processes(values)
@@ -61,12 +73,15 @@ local function processes(values)
     term.stop(1, "%s; no node was reloaded", problem or "not all nodes answer")
   end
   table.sort(running, function(a, b) return order_of(a) < order_of(b) end)
+  local topologies = lists.pluck(launched.read_pid_files(values), "topology")
+  for _, found in ipairs(running) do
+    topologies[#topologies + 1] = must_answer(found, questions.LAUNCH, values)[1].topology
+  end
+  launched.require_one_project(values, topologies, "no node was reloaded. Run holt reload --all --topology FILE")
   local list, by_pid = {}, {}
   for _, found in ipairs(running) do
-    local answer, err = found.client:request({ op = "eval", code = questions.PROCESS }, values.timeout or asking.TIMEOUT)
-    if not answer then
-      term.stop(1, "%s does not answer: %s; no node was reloaded", found.name, tostring(err))
-    elseif not answer[2] then
+    local answer = must_answer(found, questions.PROCESS, values)
+    if not answer[2] then
       term.note("%s is not reloaded, because it runs no script", found.name)
     elseif by_pid[answer[1]] then
       by_pid[answer[1]].name = by_pid[answer[1]].name .. "+" .. found.name

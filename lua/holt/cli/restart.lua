@@ -112,6 +112,7 @@ function verb.run(values, names)
     term.stop(1, "no running `holt up` was found %s; a service restarts with: systemctl restart holt@NAME", asking.where(values))
   elseif values.all then
     require_one_file(launchers)
+    launched.require_one_project(values, { launchers[1].topology }, "no node was restarted. Run holt restart --all --topology FILE")
   end
   for _, name in ipairs(names) do
     local launcher = launcher_of(launchers, name)

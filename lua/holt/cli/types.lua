@@ -125,7 +125,7 @@ function verb.run(values, arguments)
   if not schema then
     return term.stop(EXIT[err.code] or 1, "%s", err.message)
   end
-  io.stdout:write(verb.stubs(schema))
+  term.write(verb.stubs(schema))
   return 0
 end
 

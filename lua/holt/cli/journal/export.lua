@@ -52,14 +52,15 @@ local function export(log, from, values)
   local total, shows = stats.next - stats.first, not core.is_terminal(1)
   local reader <close> = log:read({ from = from, filter = names, key = values.key, raw = true })
   local count = 0
-  local bad = stream.print(whole_entries(log, reader, values.limit or math.huge), values, function(entry)
+  local outcome = { exit = 0 } ---@type holt.JournalOutcome
+  stream.print(whole_entries(log, reader, values.limit or math.huge), values, outcome, function(entry)
     count = count + 1
     if shows and count % 1000 == 0 then
       progress_bar("exporting", (entry.position - stats.first) / total)
     end
   end)
   progress_bar("exporting", nil)
-  return (bad or 0) > 0 and 1 or 0
+  return outcome.exit
 end
 
 function verb.run(values)

@@ -18,8 +18,9 @@ local verb = {
   name = "journal import",
   usage = "holt journal import FILE --data FOLDER [options]",
   summary = 'Append the entries in a JSON file to a journal. FILE contains one {"name": …, "payload": …} object per line, or a JSON array '
-    .. "of such objects. Rejected lines are reported by number, the other lines are imported, and the exit code is 5. If you run the "
-    .. "import again after a kill, a full disk or fixing rejected lines, it writes only the missing lines.",
+    .. "of such objects. Rejected lines are reported by number, the other lines are imported, and the exit code is 5, as it is "
+    .. "if an invalid key is left out. If you run the import again after a kill, a full disk or fixing rejected lines, it writes only the "
+    .. "missing lines.",
   examples = {
     { "holt journal import shop.ndjson --data copy --schema shop.proto", "import a file" },
     { "holt journal export --data data | holt journal import - --data copy --codec json", "import from standard input" },
@@ -53,8 +54,20 @@ function Import:stop(number, err)
   self.is_over = true
 end
 
+-- The import stays incomplete, so that a second run, which the exit code invites, does not write its lines again.
+function Import:count_dropped_key()
+  if self.dropped_keys == 0 then
+    self.resume:miss()
+  end
+  self.dropped_keys = self.dropped_keys + 1
+end
+
 function Import:take(number, line)
-  local full, bytes, key = writers.entry_of(self.log, line, { number = number, is_strict = self.is_strict })
+  local place = { number = number, is_strict = self.is_strict } ---@type holt.LinePlace
+  local full, bytes, key = writers.entry_of(self.log, line, place)
+  if full and place.has_dropped_key then
+    self:count_dropped_key()
+  end
   if full == nil then
     self:refuse(number, bytes)
   elseif not full or self.resume:has(full, bytes, key) then
@@ -116,6 +129,7 @@ local function import(log, path, values)
     is_strict = values.strict,
     skipped = 0,
     refused = 0,
+    dropped_keys = 0,
     number = 1,
   }, Import)
   self.writer = writers.new(log, function(number, problem, is_fatal)
@@ -132,9 +146,13 @@ local function import(log, path, values)
     term.say("line %d: %s; %s", self.failed_at, self.failure.message or tostring(self.failure),
       size and "repair that and run it again: it continues here" or "the lines after it were not read; --continue resumes here")
   end
-  term.say("%d written, %d refused, %d skipped%s", self.writer.written, self.refused, self.skipped,
+  term.say("%d written, %d refused, %d skipped%s%s", self.writer.written, self.refused, self.skipped,
+    self.dropped_keys > 0 and (", %d without their key"):format(self.dropped_keys) or "",
     self.resume.done > 0 and (", after %d lines of the previous run"):format(self.resume.done) or "")
-  return self.failure and 1 or self.refused > 0 and 5 or 0
+  if self.failure then
+    return 1
+  end
+  return self.refused + self.dropped_keys > 0 and 5 or 0
 end
 
 function verb.run(values, arguments)

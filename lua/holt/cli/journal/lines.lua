@@ -207,6 +207,7 @@ local WARNINGS_MAX = 10
 ---@class holt.LinePlace
 ---@field number integer Of the line, for warnings.
 ---@field is_strict? boolean A bad key refuses the line.
+---@field has_dropped_key? boolean Reading sets this if the line has a bad key, and is not refused.
 
 local warned, warnings = {}, 0
 
@@ -238,6 +239,7 @@ local function key_in(value, place)
   elseif place.is_strict then
     fail('"key" is ' .. BAD_KEY .. "; fix it, or leave it out")
   end
+  place.has_dropped_key = true
   warn(place, '"key" is left out, here and in later lines, where it is ' .. BAD_KEY)
   return nil
 end

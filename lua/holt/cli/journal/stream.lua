@@ -3,7 +3,8 @@
 -- - Each line of standard input is read, checked and emitted in order; many are on their way to the disk at once.
 -- - Each entry, our own too, is a line on standard output; the cursor moves when the line has been written.
 -- - The end of the input: with links it goes on until it is told to end; without them it ends when all is written.
--- - Nobody reads standard output any more: it ends.
+-- - Nobody reads standard output any more: it ends, with 1 if it is in the middle of its input.
+-- - A refused line or a dropped key does not end it, but makes the exit code 5.
 local core = require("holt.core")
 local errors = require("holt.errors")
 local must = require("holt.util.must")
@@ -16,8 +17,11 @@ local writers = require("holt.cli.journal.writer")
 
 local M = {}
 
-local PIECE = 64 * 1024
 local LAST_WAIT = { timeout = 3 } -- for an unreadable entry, once the input has ended
+
+---The exit code so far, which a signal's handler also reads.
+---@class holt.JournalOutcome
+---@field exit integer
 
 --- Input ---------------------------------------------------------------------------------------------------------------
 
@@ -25,9 +29,10 @@ local LAST_WAIT = { timeout = 3 } -- for an unreadable entry, once the input has
 local function lines_of_input()
   local kind = core.stdio_kind(0)
   if kind == "file" then
+    local read = source.pieces(io.stdin, "standard input")
     return source.lines(function()
       core.sleep(0)
-      return io.stdin:read(PIECE)
+      return read()
     end)
   end
   local stream = must(core.stdio(0))
@@ -36,25 +41,58 @@ local function lines_of_input()
   end)
 end
 
--- Emit every line; returns when all are answered. `input.failure` becomes the exit code, if a line ends the input.
-local function emit_all(log, input, is_strict)
-  local function refuse(number, err, is_fatal)
-    if not input.is_stopped then
-      term.say("line %d: %s", number, err.message or tostring(err))
-      input.failure = is_fatal and 1 or input.failure or is_strict and 5 or nil
+---@class holt.JournalInput
+---@field last_line? integer The last line that was taken, while further lines may follow.
+---@field is_stopped? boolean No further line is taken.
+
+-- Emit every line; returns when all are answered.
+---@param log holt.Log
+---@param input holt.JournalInput
+---@param outcome holt.JournalOutcome
+---@param is_strict? boolean
+local function emit_all(log, input, outcome, is_strict)
+  local function note_loss()
+    if outcome.exit == 0 then
+      outcome.exit = 5
     end
   end
+  local function refuse(number, err, is_fatal)
+    if input.is_stopped and is_fatal and outcome.exit == 1 then -- The lines in flight fail for the same reason.
+      return
+    end
+    term.say("line %d: %s", number, err.message or tostring(err))
+    note_loss()
+    if is_fatal then
+      outcome.exit = 1
+    end
+    input.is_stopped = input.is_stopped or is_fatal or is_strict
+  end
   local writer = writers.new(log, refuse)
-  for number, line in lines_of_input() do
-    local name, bytes, key = writers.entry_of(log, line, { number = number, is_strict = is_strict })
-    if name then
-      writer:write(number, name, bytes, key)
-    elseif name == nil then
-      refuse(number, bytes)
+  local is_read, problem = pcall(function()
+    for number, line in lines_of_input() do
+      if input.is_stopped then -- It has stopped during the wait for this line.
+        return
+      end
+      input.last_line = number
+      local place = { number = number, is_strict = is_strict } ---@type holt.LinePlace
+      local name, bytes, key = writers.entry_of(log, line, place)
+      if name then
+        writer:write(number, name, bytes, key)
+      elseif name == nil then
+        refuse(number, bytes)
+      end
+      if place.has_dropped_key then
+        note_loss()
+      end
+      if input.is_stopped then
+        return
+      end
     end
-    if input.failure or input.is_stopped then
-      break
-    end
+  end)
+  input.last_line = nil
+  if not is_read and not log.closed then
+    outcome.exit = open.fail(problem)
+    input.is_stopped = true
   end
   writer:wait(0)
 end
@@ -81,42 +119,43 @@ end
 
 local write ---@type fun(line: string): boolean
 
----Print what a reader gives; returns how many could not be read, or nil when standard output is closed.
+---Print what a reader gives. An entry that cannot be printed makes the exit code 1.
 ---@param reader holt.Reader|fun(): holt.Entry|nil
 ---@param values table
+---@param outcome holt.JournalOutcome
 ---@param progress? fun(entry: holt.Entry)
----@return integer|nil
-function M.print(reader, values, progress)
-  local bad = 0
+---@return boolean is_open False if standard output is closed.
+function M.print(reader, values, outcome, progress)
   write = write or line_writer()
   for _, entry, problem in open.entries(reader) do
     if problem then
       term.say("%s", open.problem_text(problem))
-      bad = bad + 1
+      outcome.exit = 1
     else
       local line, err = lines.of_entry(entry, values.meta)
       if not line then
         term.say("entry %s: %s", entry.hash, err.message)
-        bad = bad + 1
+        outcome.exit = 1
       elseif not write(line) then
-        return nil
+        return false
       end
       if progress then
         progress(entry)
       end
     end
   end
-  return bad
+  return true
 end
 
 ---Run until told to end; returns the exit code.
 ---@param log holt.Log
 ---@param values table
+---@param outcome holt.JournalOutcome
 ---@return integer
-function M.run(log, values)
+function M.run(log, values, outcome)
   local reader = log:read({ cursor = values.cursor, from = "now", follow = true })
   local ended = core.gate()
-  local state = {} -- has_stopped: nothing more is printed; failure: the exit code, if that is no good end
+  local state = {} -- has_stopped: nothing more is printed
   local changed = wait_queue.new()
   local function next_entry()
     state.is_idle = true
@@ -126,9 +165,9 @@ function M.run(log, values)
     return entry
   end
   local output = core.go(function()
-    local ok, result = pcall(M.print, next_entry, values)
+    local ok, result = pcall(M.print, next_entry, values, outcome)
     if not ok and not (errors.is(result) and result.code == "canceled") then
-      state.failure = open.fail(result)
+      outcome.exit = open.fail(result)
     end
     if not ok or not result then
       state.has_stopped = true
@@ -137,10 +176,10 @@ function M.run(log, values)
     end
   end)
   open.connect(log, values)
-  local input = {}
+  local input = {} ---@type holt.JournalInput
   core.go(function()
-    emit_all(log, input, values.strict)
-    if input.failure or not (values.listen or values.connect) then
+    emit_all(log, input, outcome, values.strict)
+    if input.is_stopped or not (values.listen or values.connect) then
       ended:open()
     end
   end)
@@ -148,7 +187,11 @@ function M.run(log, values)
   changed:wait_until(function() return state.is_idle or state.has_stopped end)
   if state.has_stopped then -- nobody reads, or nothing can be written: what we printed so far is where the next run begins
     input.is_stopped = true
-    return state.failure or input.failure or 0
+    if input.last_line then
+      term.say("the output is closed, so the input after line %d is not written; to discard the output, use > /dev/null", input.last_line)
+      outcome.exit = 1
+    end
+    return outcome.exit
   end
   output:cancel()
   reader:close()
@@ -157,11 +200,11 @@ function M.run(log, values)
     local entry, err = rest:next(LAST_WAIT)
     if err then
       term.say("%s; the next run continues there, and --skip %d skips the entry", err.message, rest.position)
-      input.failure = input.failure or 1
+      outcome.exit = 1
     end
     return entry
-  end, values)
-  return input.failure or 0
+  end, values, outcome)
+  return outcome.exit
 end
 
 return M

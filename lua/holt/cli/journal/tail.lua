@@ -70,8 +70,9 @@ end
 ---@param log holt.Log
 ---@param values table
 ---@param awaits_replica boolean The newest entries are known only when a replica has sent all that it has.
+---@param printed holt.JournalOutcome
 ---@return integer exit
-local function tail(log, values, awaits_replica)
+local function tail(log, values, awaits_replica, printed)
   local names = open.names(log, values.only)
   local count = values.lines or 10
   local start = open.start_of_newest(log, count, names, values.key)
@@ -85,7 +86,8 @@ local function tail(log, values, awaits_replica)
     end
   end
   local reader <close> = log:read({ from = start, filter = names, key = values.key, follow = values.follow })
-  return (stream.print(reader, values) or 0) > 0 and 1 or 0
+  stream.print(reader, values, printed)
+  return printed.exit
 end
 
 function verb.run(values, arguments)
@@ -102,14 +104,15 @@ function verb.run(values, arguments)
   local only_dials = values.connect ~= nil and values.listen == nil
   local awaits_replica = is_new and only_dials and values.lines ~= nil
   local log = open.open(values, not values.follow, HINTS)
+  local printed = { exit = 0 } ---@type holt.JournalOutcome
   local function close()
     core.go(function()
-      core.exit(open.leave(log, 0))
+      core.exit(open.leave(log, printed.exit))
     end)
   end
   core.on_signal("SIGTERM", close)
   core.on_signal("SIGINT", close)
-  local ok, result = pcall(tail, log, values, awaits_replica)
+  local ok, result = pcall(tail, log, values, awaits_replica, printed)
   if log.closed then
     return nil -- ending already
   end

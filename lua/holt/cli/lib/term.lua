@@ -149,15 +149,21 @@ function M.put(text)
   return false, errors.new("io", ("cannot write to standard output: %s"):format(why))
 end
 
----A line of data, on stdout. What cannot be written ends the program with 1; a reader that has left is let go.
+---Data, on stdout. What cannot be written ends the program with 1; a reader that has left is let go.
 ---@param text string
-function M.print(text)
-  local _, err = M.put(text .. "\n")
+function M.write(text)
+  local _, err = M.put(text)
   if err then
     M.say("%s", err.message)
     core.exit(1)
     core.sleep(math.huge) -- the program ends with this turn: nobody shall go on as if it had been printed
   end
+end
+
+---As `write`, for one line.
+---@param text string
+function M.print(text)
+  M.write(text .. "\n")
 end
 
 return M

@@ -7,6 +7,7 @@ local files = require("holt.file")
 local questions = require("holt.control.questions")
 local read = require("holt.util.paths").read
 local lists = require("holt.util.lists")
+local term = require("holt.cli.lib.term")
 
 local M = {}
 
@@ -202,6 +203,37 @@ function M.read_pid_files(values)
     end
   end
   return list
+end
+
+--- Several projects ---------------------------------------------------------------------------------------------------
+
+-- Whether the working directory has a topology.lua, and this topology file lies in another directory.
+---@param topology string A real path.
+---@return boolean
+local function is_of_other_project(topology)
+  local own = core.real_path("topology.lua")
+  if not own or own == topology then
+    return false
+  end
+  return topology:match("^(.*/)") ~= core.real_path("."):gsub("/?$", "/", 1)
+end
+
+---Stop a command for all nodes if it could reach another project, unless a flag or a file says which nodes it is for.
+---HOLT_SOCKETS does not say that, because all projects of a user may share it.
+---@param values table Flags: sockets, topology, cluster.
+---@param topologies string[] The files of the running `holt up`.
+---@param advice string Ends the message.
+function M.require_one_project(values, topologies, advice)
+  local _, wanted = asking.limits(values)
+  if wanted or values.sockets or values.cluster_name then
+    return
+  end
+  local running = lists.keys(lists.set(topologies))
+  if running[2] then
+    term.stop(2, "several topologies are running: %s; %s", table.concat(running, ", "), advice)
+  elseif running[1] and is_of_other_project(running[1]) then
+    term.stop(2, "topology.lua of this directory is not running, but %s is; %s", running[1], advice)
+  end
 end
 
 return M

@@ -27,7 +27,6 @@ local KEY_MAX = core.constants.limit.key
 ---@class holt.EntryReader
 ---@field private warn fun(doubt: string)
 ---@field private of? holt.ImportedObject|false The object that lines belong to; false behind a first line that is wrong.
----@field private told table<string, true> Unknown fields of this object's lines.
 ---@field private ids table<string, true> Of its jobs.
 ---@field private objects table<string, holt.ImportedObject> By name.
 local Reader = {}
@@ -132,23 +131,20 @@ local function switch(line, name)
   return line[name]
 end
 
--- Name each unknown field, once for an object.
----@private
+-- Refuse a line with an unknown field. The message names the first one in alphabetical order.
 ---@param line table
 ---@param sort string
-function Reader:name_unknown(line, sort)
+local function check_fields(line, sort)
   local known, unknown = FIELDS[sort], nil
   for name in pairs(line) do
-    if not known[name] and not self.told[name] then
-      unknown = unknown or {}
-      unknown[#unknown + 1], self.told[name] = name, true
+    if not known[name] and (not unknown or name < unknown) then
+      unknown = name
     end
   end
-  table.sort(unknown or {})
-  for _, name in ipairs(unknown or {}) do
-    local near = #name < 64 and options.nearest(name, known)
-    self.warn(("the field %s is unknown, and ignored; %s"):format(json.encode(name),
-      near and ('did you mean "%s"?'):format(near) or "known are " .. table.concat(known, ", ")))
+  if unknown then
+    local near = #unknown < 64 and options.nearest(unknown, known)
+    wrong("the field %s is unknown; %s", json.encode(unknown),
+      near and ('did you mean "%s"?'):format(near) or "remove it, or use one of: " .. table.concat(known, ", "))
   end
 end
 
@@ -158,15 +154,14 @@ end
 ---@param line table
 ---@return string[]
 function Reader:head(line)
-  self.of, self.told, self.ids = false, {}, {}
+  self.of, self.ids = false, {}
   local name, kind = bytes(line, "object", field.RAW), line.kind
   if name == "" or #name > 255 or name:find("\0", 1, true) then
     wrong("the name of an object must have 1 to 255 bytes and no zero byte")
   elseif not field.OPTIONS[kind] then
     wrong('"kind" must be map, record, queue or counter, not %s', kind == nil and "missing" or json.encode(kind))
   end
-  self:name_unknown(line, kind .. "_head")
-  self.told = {}
+  check_fields(line, kind .. "_head")
   local given = field.OPTIONS[kind]
   if line.options ~= nil then
     local decoded = type(line.options) == "string" and core.from_base64(line.options)
@@ -188,7 +183,7 @@ function Reader:head(line)
     items, of.last = { pack("count", nil, nil, number) }, nil
   elseif kind == "queue" then
     if earlier then
-      self.warn(("queue '%s' appears a second time; these jobs replace the earlier ones"):format(name))
+      wrong("queue '%s' appears a second time, and would lose its earlier jobs; list all its jobs under one such line", name)
     end
     local is_paused, next = switch(line, "paused"), option(line, "next")
     items = { pack("clear", nil, nil, next), is_paused ~= nil and pack("pause", nil, nil, is_paused and 1 or 0) or nil }
@@ -209,12 +204,11 @@ function Reader:head(line)
   return items
 end
 
----@private
 ---@param line table
 ---@param of holt.ImportedObject
 ---@return string[]
-function Reader:entry(line, of)
-  self:name_unknown(line, of.kind)
+local function read_entry(line, of)
+  check_fields(line, of.kind)
   local key, items = bytes(line, "key", of.codecs.key), {}
   if #key > KEY_MAX then
     wrong("a key may have at most %d bytes", KEY_MAX)
@@ -229,32 +223,29 @@ function Reader:entry(line, of)
   return items
 end
 
----@private
 ---@param line table
 ---@return string[]
-function Reader:remembered(line)
-  self:name_unknown(line, "id")
+local function read_remembered(line)
+  check_fields(line, "id")
   local id = option(line, "remembered", "id") or wrong('"remembered" must be the id of a job')
   local remember = option(line, "remember") or queue_contents.REMEMBER
   return { remember > 0 and pack("remember", nil, nil, option(line, "number"), contents.ms(remember), nil, id) or nil }
 end
 
----@private
 ---@param line table
 ---@return string[]
-function Reader:result(line)
-  self:name_unknown(line, "result")
+local function read_result(line)
+  check_fields(line, "result")
   local number = option(line, "ended", "number") or wrong('"ended" must be the number of a job')
   local kept = { number = number, keep = option(line, "keep"), failed = switch(line, "failed"), id = option(line, "id"),
     error = option(line, "error") }
   return { pack("result", core.msgpack_encode(kept), has(line, "result") and bytes(line, "result", core.constants.codec.msgpack) or "") }
 end
 
----@private
 ---@param line table
 ---@return string[]
-function Reader:paused_tenant(line)
-  self:name_unknown(line, "pause")
+local function read_paused_tenant(line)
+  check_fields(line, "pause")
   local tenant = option(line, "paused_tenant", "tenant") or wrong('"paused_tenant" must be the name of a tenant')
   return { pack("pause_tenant", nil, nil, contents.ms(option(line, "seconds")), nil, tenant) }
 end
@@ -265,7 +256,7 @@ end
 ---@param of holt.ImportedObject
 ---@return string[]
 function Reader:job(line, of)
-  self:name_unknown(line, "job")
+  check_fields(line, "job")
   local body, job = bytes(line, "item", of.codecs.value), {}
   for _, name in ipairs(queue_contents.JOB_FIELDS) do
     job[name] = option(line, name)
@@ -273,9 +264,9 @@ function Reader:job(line, of)
   job.key, job.state, job.history = option(line, "group", "key") or job.key, nil, option(line, "history")
   local remember = option(line, "remember")
   if job.at and job.delay then
-    self.warn('"at" is ignored, because "delay" is given too')
-  elseif job.at and job.at >= queue_contents.AT_DOUBTFUL and not (job.number and job.at == queue_contents.NEVER) then
-    self.warn('"at" is thousands of years ahead: it counts seconds since 1970, not milliseconds')
+    wrong('give either "at" or "delay"')
+  elseif job.at and job.at >= queue_contents.NEVER and not job.number then -- The job of an export has had this time in its queue.
+    wrong('"at" is thousands of years ahead: it counts seconds since 1970, not milliseconds')
   end
   if job.id and not job.number and not job.from then
     if self.ids[job.id] then
@@ -327,18 +318,18 @@ function Reader:parse(text)
   elseif of.kind == "counter" then
     wrong("a counter has no entries; its number belongs in its first line")
   elseif of.kind ~= "queue" then
-    return self:entry(line, of)
+    return read_entry(line, of)
   elseif has(line, "remembered") and not has(line, "item") then
-    return self:remembered(line)
+    return read_remembered(line)
   elseif has(line, "ended") and not has(line, "item") then
-    return self:result(line)
+    return read_result(line)
   elseif has(line, "paused_tenant") and not has(line, "item") then
-    return self:paused_tenant(line)
+    return read_paused_tenant(line)
   end
   return self:job(line, of --[[@as holt.ImportedObject]])
 end
 
----@param warn fun(doubt: string) Gets what is doubtful about the line that is being read.
+---@param warn fun(doubt: string) Is told if the job of the line that is being read is left out.
 ---@return holt.EntryReader
 function M.new(warn)
   return setmetatable({ warn = warn, objects = {} }, Reader)
