@@ -17,7 +17,7 @@ end
 assert(node:ready { timeout = 60 })
 print(node.name .. " asks for the lock; stop the node that has it, and another takes over")
 while node:is_open() do
-  local lock = node:lock("ledger", { wait = 10, ttl = TTL, try = true })
+  local lock = node:lock("ledger", { wait = 10, ttl = TTL, cancel = false, try = true }) -- The loop below handles a loss itself.
   if lock then
     print(("%s writes now, fence %d"):format(node.name, lock.fence))
     fence = lock.fence -- luacheck: ignore 111

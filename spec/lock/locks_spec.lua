@@ -125,3 +125,133 @@ describe("a lock", function()
     assert(node:semaphore("seats", 3)):close()
   end)
 end)
+
+describe("the task that took a lock", function()
+  -- The holder's node stands still for longer than the lease.
+  local function lose(s, name)
+    s:run(0.5)
+    s:pause(name, 3)
+    s:run(5)
+  end
+
+  it("is canceled by a loss before it writes, although its own wait has ended first", function()
+    virtual(3, function(s, name, other)
+      s:eval(name, [[
+        holt.go(function()
+          local lock <close> = node:lock("door", { ttl = 2 })
+          lock:on("lost", function(err) told = err.is_lost end)
+          ending = select(2, pcall(function()
+            holt.sleep(0.55)
+            node:map("ledger"):set("line", 1)
+          end)).code
+        end)]])
+      lose(s, name)
+      assert.same({ "canceled", true }, { s:eval(name, "ending, told") })
+      assert.is_nil(s:eval(other, "node:map('ledger'):get('line')"))
+      assert.matches("lock 'door' is lost: [^\n]*cancel = false", s:output(name))
+    end, "ignore")
+  end)
+
+  it("goes on after a loss with cancel = false", function()
+    virtual(3, function(s, name)
+      s:eval(name, [[
+        holt.go(function()
+          local lock <close> = node:lock("door", { ttl = 2, cancel = false })
+          while lock:is_held() do holt.sleep(0.1) end
+          holt.sleep(0.1)
+          has_ended = true
+        end)]])
+      lose(s, name)
+      assert.is_true(s:eval(name, "has_ended"))
+    end)
+  end)
+
+  it("releases it by an error or a cancellation, and keeps it by a return or with cancel = false", function()
+    virtual(1, function(s, name)
+      s:eval(name, [[
+        kept, told = {}, {}
+        local function take(lock_name, opts, finish)
+          return holt.go(function()
+            kept[lock_name] = node:lock(lock_name, opts):on("lost", function() told[lock_name] = true end)
+            return finish()
+          end)
+        end
+        local function fail() error("no paper") end
+        take("raised", nil, fail):join()
+        take("returned", nil, function() return nil, "no paper" end):join()
+        take("spared", { cancel = false }, fail):join()
+        local canceled = take("canceled", nil, function() holt.sleep(60) end)
+        holt.sleep(1)
+        canceled:cancel()
+        holt.sleep(1)]])
+      assert.same({ raised = true, canceled = true }, s:eval(name, "told"))
+      for lock_name, count in pairs({ raised = 0, canceled = 0, returned = 1, spared = 1 }) do
+        assert.equal(count, #s:eval(name, ("node:holders(%q)"):format(lock_name)), lock_name)
+      end
+      assert.matches("lock 'raised' is released, because the task that took it has raised", s:output(name))
+      assert.not_matches("lock 'canceled'", s:output(name))
+    end)
+  end)
+
+  it("is the caller of the holt.timeout that has returned it", function()
+    virtual(1, function(s, name)
+      assert.same({ true, false }, { s:eval(name, [[
+        holt.go(function()
+          lock = holt.timeout(5, function() return node:lock("door") end)
+          holt.sleep(1)
+          was_held = lock:is_held()
+          error("no paper")
+        end):join()
+        holt.sleep(1)
+        return was_held, lock:is_held()]]) })
+    end)
+  end)
+
+  it("is one attempt of a worker: its error frees the lock for the retry, and a later job outlives the loss", function()
+    virtual(3, function(s, name)
+      s:eval(name, [[
+        local queue = node:queue("prints", { visibility = 60 })
+        queue:work(function(body, job)
+          if body == "take" then
+            lock = node:lock("door", { ttl = 2 })
+            attempt = job.attempts
+            assert(job.attempts > 1, "no paper")
+          else
+            holt.sleep(2)
+            later = job.attempts
+          end
+        end)
+        queue:put("take")
+        while attempt ~= 2 do holt.sleep(0.1) end
+        queue:put("later")]])
+      lose(s, name)
+      assert.same({ false, 1 }, { s:eval(name, "lock:is_held(), later") })
+    end, "ignore")
+  end)
+
+  for what, section in pairs({ raises = "holt.sleep(20)", swallows = "pcall(holt.sleep, 20)" }) do
+    it(("has not done its job if it %s the cancellation of a loss"):format(what), function()
+      virtual(3, function(s, name)
+        s:eval(name, ([[
+          local queue = node:queue("prints", { visibility = 60 })
+          queue:work(function(_, job)
+            attempt = job.attempts
+            local _ <close> = node:lock("door", { ttl = 2, wait = 10 })
+            if job.attempts == 1 then %s end
+          end)
+          queue:put("page")]]):format(section))
+        lose(s, name)
+        s:run(10)
+        assert.equal(2, s:eval(name, "attempt"))
+      end, "ignore")
+    end)
+  end
+
+  it("gets an error without a quorum that speaks of the lock", function()
+    virtual(3, function(s, name)
+      s:cut(name)
+      s:run(10)
+      assert.matches("^lock 'door': ", s:eval(name, "select(2, node:lock('door', { try = true, timeout = 1 })).message"))
+    end)
+  end)
+end)

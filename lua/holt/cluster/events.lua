@@ -7,6 +7,7 @@ local lists = require("holt.util.lists")
 local log_limit = require("holt.script.log_limit")
 local offices = require("holt.cluster.office")
 local peers = require("holt.link.peers")
+local terms = require("holt.script.terms")
 
 local M = {}
 
@@ -219,6 +220,7 @@ function M.listens(node, name, count)
   if name == "commit" then
     core.cluster_wants_commits(node, count > 0)
   elseif name == "heartbeat" and count > 0 and not node.ticker and node.cluster_settings.has_cluster then
+    local _ <close> = terms.enter(nil) -- The timer serves all listeners.
     node.ticker = require("holt.script.tasks").every(node.cluster_settings.heartbeat, function()
       node.events:fire("heartbeat")
     end)

@@ -22,6 +22,7 @@ local scope = require("holt.script.scope")
 local show = require("holt.util.show")
 local stats = require("holt.connector.stats")
 local tables = require("holt.util.tables")
+local terms = require("holt.script.terms")
 
 local M = {}
 
@@ -380,6 +381,9 @@ local BRIDGE = scope.kind({
     self.is_closed = true
     export_own_events(self, false)
   end,
+  dismiss = function(self)
+    core.go_quiet(self.close, self)
+  end,
 })
 
 ---Add the bridge to its scope. If its subscriptions outlive a reload, it gets the echoes of its predecessor, and so shares its memories.
@@ -390,6 +394,7 @@ local function register(self)
     key = ("%p\0"):format(self.broker.link) .. table.concat(lists.pluck(self.imports, "from"), "\0")
   end
   scope.add(BRIDGE, self, self.node, key)
+  terms.adopt(BRIDGE, self)
   for _, former in ipairs(scope.formers(self)) do
     self.memories = former.resource.memories
   end

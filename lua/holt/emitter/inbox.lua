@@ -34,6 +34,7 @@ local inbox_is_idle = core.inbox_is_idle
 ---@field opts? table Those of `subscribe`, while its run of the script is preparing.
 ---@field run_number integer The number of the run of the script that owns it, or else of the run during which it was made.
 ---@field is_of_handler boolean The process owns it, so it stays through a reload.
+---@field term? holt.Term
 ---@field is_draining? boolean Its script or its node is ending.
 
 ---@class holt.Node

@@ -22,6 +22,7 @@ local scope = require("holt.script.scope")
 local send_queue = require("holt.emitter.send_queue")
 local shield = require("holt.objects.shield")
 local stale = require("holt.emitter.stale")
+local terms = require("holt.script.terms")
 
 local M = {}
 
@@ -460,6 +461,12 @@ local SUBSCRIBER = scope.kind({
       end
     end
   end,
+  dismiss = function(subscriber)
+    subscriber.has_left = true
+    if remove_one(subscriber) then
+      tidy(subscriber.emitter, subscriber.event)
+    end
+  end,
 })
 
 ---@param subscriber holt.Subscriber
@@ -490,11 +497,13 @@ function M.subscribe(self, event, f, opts)
   local record = records.of(self.node, "listener", ("emitter '%s' %s"):format(self.name, event), f)
   local subscriber = { f = f, emitter = self, event = event, record = record, place = "listener at " .. core.place_of(f) }
   local decode = self.payloads[event] and self.payloads[event].decode
-  subscriber.is_of_handler = owner == scope.process
+  subscriber.term = terms.adopt(SUBSCRIBER, subscriber, f)
+  subscriber.is_of_handler = owner == scope.process and not subscriber.term
   subscriber.run_number = (scope.current_run() or scope.latest).number
   subscriber.is_serial = opts.concurrency == 1
   local handler = subscriber.is_serial and require("holt.emitter.serial").wrap(subscriber) or f
   local lane_id, concurrency = inboxes.lane_of(self, opts.concurrency)
+  handler = terms.bind(subscriber, handler)
   subscriber.box = core.subscriber_new(handler, decode, subscriber.place, subscriber, record.counters, lane_id, concurrency)
   subscriber.opts = owner.state == "preparing" and opts or nil
   records.add_backlog(record, subscriber, backlog_of)

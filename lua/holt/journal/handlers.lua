@@ -12,13 +12,13 @@ local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
 local log_context = require("holt.script.log_context")
-local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
 local reader = require("holt.journal.reader")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local stalls = require("holt.journal.stalls")
+local terms = require("holt.script.terms")
 
 local M = {}
 
@@ -300,6 +300,7 @@ local function run(log, handler)
     remove(log, handler)
   end)
   handler.current = core.current()
+  local _ <close> = handler.term and terms.enter(handler.term)
   local _ <close> = log_context.provide(log_fields, handler)
   local _ <close> = invoke.keep_answers(handler)
   if handler.group then
@@ -381,6 +382,9 @@ local HANDLER = scope.kind({
     if handler.entry and not spared[handler.current] then
       interrupt(handler)
     end
+  end,
+  dismiss = function(handler)
+    take_off(handler.log, handler)
   end,
 })
 
@@ -464,13 +468,11 @@ function M.add(log, method, name, f, given)
     end
   end
   log.handlers[#log.handlers + 1] = handler
+  handler.term = terms.adopt(HANDLER, handler, f)
   records.add_backlog(handler.record, handler, backlog_of)
   records.add_stall(handler.record, handler, stalls.of)
   if handler.group then -- its lock orders it after its predecessor
     records.tie(handler.record, scope.add(HANDLER, handler, log.node))
-    offices.at_term_end(log.node, function()
-      take_off(log, handler)
-    end)
     return log
   end
   local key = table.concat({ log.name, full, given.cursor or "", not given.cursor and given.key or "" }, "\0")

@@ -21,6 +21,7 @@ local settings = require("holt.connector.settings")
 local stats = require("holt.connector.stats")
 local subscriber = require("holt.mqtt.subscriber")
 local tables = require("holt.util.tables")
+local terms = require("holt.script.terms")
 local tls = require("holt.connector.tls")
 local url = require("holt.connector.url")
 
@@ -133,6 +134,16 @@ end
 Subscription.__close = Subscription.close
 options.check_self(Subscription, "subscription", "close")
 
+-- The intake of a script's subscription, which the script may have dropped.
+local SUBSCRIBED = scope.kind({
+  name = "mqtt",
+  dismiss = function(intake)
+    if intake.subscriber then
+      setmetatable({ intake = intake }, Subscription):close()
+    end
+  end,
+})
+
 ---@param self holt.OpenMqtt
 ---@param intake table With `pattern` and `deliver`.
 ---@param opts table
@@ -167,7 +178,9 @@ function Client:subscribe(filter, f, given)
   refuse_if("mqtt:subscribe", opts.qos == 2 and "subscriptions take qos = 1 at most: with qos = 2 the broker discards a message before its "
     .. "handler has run")
   local intake = { pattern = filter, record = records.without_backlog(records.of(nil, "subscription", "mqtt " .. filter, f)) }
+  local term = terms.adopt(SUBSCRIBED, intake, f)
   function intake.deliver(topic, payload, _, is_retained, qos)
+    local _ <close> = term and terms.enter(term)
     return run_handler(intake, f, topic, payload, is_retained, qos)
   end
   return subscribe(self, intake, opts)

@@ -16,6 +16,7 @@ local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
+local terms = require("holt.script.terms")
 
 local M = {}
 
@@ -117,6 +118,7 @@ local function work(inlet)
     inlet.workers, cancelers[task], inlet.subscription.busy[task] = inlet.workers - 1, nil, nil
   end)
   cancelers[task] = core.canceler()
+  local _ <close> = inlet.subscription.term and terms.enter(inlet.subscription.term)
   scope.as_work(handle_all, inlet)
 end
 
@@ -298,6 +300,7 @@ local SUBSCRIPTION = scope.kind({
     end
   end,
   close = Subscription.close,
+  dismiss = Subscription.close,
 })
 
 ---Subscribe. The subject and the types of the options are checked already.
@@ -325,6 +328,7 @@ function M.open(what, client, subject, f, given, node)
   records.add_backlog(self.record, self, backlog_of)
   client.parts[self] = true
   scope.depend_on(client)
+  self.term = terms.adopt(SUBSCRIPTION, self, f)
   records.tie(self.record, scope.add(SUBSCRIPTION, self, node, ("nats %s %s"):format(subject, given.queue or "")))
   if self.refusal then
     self:close()

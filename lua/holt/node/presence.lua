@@ -18,6 +18,7 @@ local must = require("holt.util.must")
 local options = require("holt.util.options")
 local peers_of = require("holt.monitor.peers")
 local tasks = require("holt.script.tasks")
+local terms = require("holt.script.terms")
 
 local M = {}
 
@@ -126,6 +127,7 @@ local function compare_after(self, delay)
   if self.planned or not self.node:is_open() then
     return
   end
+  local _ <close> = terms.enter(nil) -- The timer serves the node, whatever code has caused it.
   local timer = tasks.after(delay, function()
     self.planned = nil
     local ok, err = pcall(compare, self)

@@ -10,6 +10,7 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
+local terms = require("holt.script.terms")
 local watch_loop = require("holt.objects.watch_loop")
 
 local M = {}
@@ -335,6 +336,9 @@ local WATCH = scope.kind({
       self:close()
     end
   end,
+  dismiss = function(self)
+    core.go_quiet(self.close, self) -- A canceled loop must get its cancellation first, or that would interrupt its cleanup.
+  end,
 })
 
 ---Watch a map. `since`: changes after that revision, by default from the present on; `prefix`: only keys with that prefix; `resync`: if
@@ -366,6 +370,7 @@ function M.new(map, opts)
   core.subscriptions_add(map.node, 1)
   self.is_counted = true
   scope.add(WATCH, self, map.node)
+  terms.adopt(WATCH, self)
   map.node.backend.follow(map)
   if opts.since then
     self.next = opts.since

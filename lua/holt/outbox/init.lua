@@ -195,7 +195,7 @@ end
 
 ---@param self holt.outbox.Handle
 local function lead(self)
-  local lock <close> = must(self.node:lock(states.lock_name(self.name), { wait = math.huge, ttl = self.ttl, try = true }))
+  local lock <close> = must(self.node:lock(states.lock_name(self.name), { wait = math.huge, ttl = self.ttl, cancel = false, try = true }))
   local listening = core.go_uncounted(pcall, listen, self)
   local _ <close> = defer(function()
     listening:cancel()

@@ -7,6 +7,7 @@ local errors = require("holt.errors")
 local log_limit = require("holt.script.log_limit")
 local records = require("holt.script.records")
 local show = require("holt.util.show")
+local terms = require("holt.script.terms")
 
 local M = {}
 
@@ -14,7 +15,7 @@ local ERROR_BYTES = 300
 local LISTED_MAX = 10 -- Keys in the node's status.
 
 ---Seconds for which a function must run to count as recovered.
-M.RECOVERY = 30
+M.RECOVERY = terms.RECOVERY
 
 ---@class holt.KeyFailure
 ---@field key string As text.

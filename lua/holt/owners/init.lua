@@ -21,6 +21,7 @@ local owner = require("holt.owners.owner")
 local records = require("holt.script.records")
 local register = require("holt.owners.register")
 local scope = require("holt.script.scope")
+local terms = require("holt.script.terms")
 local trace = require("holt.trace")
 local txn = require("holt.owners.txn")
 
@@ -148,6 +149,9 @@ local OWNER = scope.kind({
   close = function(self)
     await_handover(self, core.now() + LEAVING)
   end,
+  dismiss = function(self)
+    self.stop()
+  end,
 })
 
 ---Hand all keys over to other nodes, and wait for that.
@@ -237,6 +241,7 @@ function M.own(map, f, opts)
     scope.remove(self)
     return nil, self.start_error
   end
+  terms.adopt(OWNER, self, f)
   return self
 end
 

@@ -3,23 +3,20 @@
 --   active ──retire──> draining ──its call and writes end, or time is up──> canceled ──its function, call and writes end──> gone
 --
 -- Only then does the host start the key again, or release its partition. So canceled code may still write while it unwinds, unless the
--- owner is *fenced*. An idle owner has no task.
+-- owner is *fenced*. An idle owner has no task. What the function has started ends when the owner is canceled (holt.script.terms).
 -- @module holt.owners.owner
-local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
-local failures = require("holt.owners.failures")
 local invoke = require("holt.script.invoke")
 local log_limit = require("holt.script.log_limit")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
+local terms = require("holt.script.terms")
 local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
-local RESTART_MIN = 0.1 -- Seconds until a function that has failed starts again.
-local RESTART_MAX = failures.RECOVERY -- The longest such pause. The backoff is reset once the function has run this long.
 local CLEANUP_MIN = 1 -- Seconds that canceled code has at least to unwind.
 
 ---Why an owner may not write any more.
@@ -47,6 +44,8 @@ local CLEANUP_MIN = 1 -- Seconds that canceled code has at least to unwind.
 ---@field record? holt.HandlerRecord Of the handler.
 ---@field task? holt.Task Until the function has ended.
 ---@field current? lightuserdata The same task, once it runs.
+---@field term? holt.Term From the start of the function until the owner is canceled, unless the function has ended and started nothing.
+---@field unwinding? holt.Task[] The tasks that the end of that term has canceled, if there are any.
 ---@field call? holt.OwnerCall The call in flight.
 ---@field pauses? holt.Backoff After a failure, for the next activation.
 ---@field changed? holt.WaitQueue Once a task has waited for a change of this owner.
@@ -71,7 +70,7 @@ function M.may_write(self)
   elseif self.state ~= "canceled" then
     return true
   end
-  local is_unwinding = self.current ~= nil or self.call ~= nil
+  local is_unwinding = (self.current or self.call or self.unwinding) ~= nil
   return is_unwinding and not self.has_unknown_write
 end
 
@@ -159,6 +158,11 @@ local function cancel(self, spared)
   if self.call and not (spared and spared[self.call.current]) then
     self.call.cancel()
   end
+  if self.term then
+    local canceled = terms.finish(self.term, spared)
+    self.term = nil
+    self.unwinding = canceled[1] and canceled
+  end
   M.notify(self)
 end
 
@@ -176,8 +180,15 @@ local function await_end(self, call_deadline)
   local timeout = self.registration.drain_timeout
   M.await(self, function() return is_idle(self) or self.state == "canceled" end, math.max(core.now() + timeout, call_deadline))
   cut_short(self)
-  if not M.await(self, function() return not self.call and not self.current end, core.now() + math.max(timeout, CLEANUP_MIN)) then
+  local deadline = core.now() + math.max(timeout, CLEANUP_MIN)
+  if not M.await(self, function() return not self.call and not self.current end, deadline) then
     M.warn(self, "was canceled, and has not ended within drain_timeout; the key no longer waits for it")
+  end
+  for _, task in ipairs(self.unwinding or {}) do
+    task:join(math.max(0, deadline - core.now()))
+    if task:cancel() then
+      M.warn(self, "has started a task that was canceled, and has not ended within drain_timeout; it must raise 'canceled' again")
+    end
   end
   self.fenced_by = self.fenced_by or "ended"
   M.await(self, function() return self.write_count == 0 end)
@@ -198,7 +209,7 @@ function M.retire(self, call_deadline)
   if is_idle(self) then
     cancel(self)
   end
-  if is_idle(self) and not self.current then
+  if is_idle(self) and not (self.current or self.unwinding) then
     self.host:remove_owner(self)
   else
     self.registration.ending[self] = true
@@ -275,7 +286,7 @@ end
 ---@param self holt.Activation
 ---@param outcome holt.Outcome "failed" or "raised".
 ---@param problem any
----@param pauses? holt.Backoff
+---@param pauses holt.Backoff
 local function fail(self, outcome, problem, pauses)
   local record = self.registration.record
   local err = problem
@@ -291,7 +302,7 @@ local function fail(self, outcome, problem, pauses)
   if self.state == "active" then -- Otherwise the key may have its next owner already.
     self.host.failures:add(self.encoded_key, self.key, err)
   end
-  self.pauses = pauses or backoff.new(RESTART_MIN, RESTART_MAX)
+  self.pauses = pauses
   M.retire(self)
   if outcome == "raised" then
     M.raise(self, problem, ("owner at %s for %s"):format(record.place, M.describe(self)))
@@ -320,12 +331,17 @@ local function run(self, pauses, key_error)
   local began = core.now()
   local outcome, problem = "failed", key_error ---@type holt.Outcome, any
   if not key_error then
-    outcome, problem = core.record_try(registration.record.counters, catch, registration.f, self.key, self)
+    local term = {} ---@type holt.Term
+    self.term = term
+    outcome, problem = terms.try(term, registration.record, catch, registration.f, self.key, self)
+    if not term.resources then
+      self.term = nil
+    end
   end
   guard:dismiss()
   leave_function(self)
   if outcome ~= "returned" then
-    fail(self, outcome, problem, core.now() - began < RESTART_MAX and pauses or nil)
+    fail(self, outcome, problem, terms.restart_pauses(pauses, began))
   elseif self.state == "active" then
     self.host.failures:remove(self.encoded_key)
   end

@@ -17,6 +17,7 @@ local pooler = require("holt.postgres.pooler")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
+local terms = require("holt.script.terms")
 local values = require("holt.postgres.values")
 
 local M = {}
@@ -197,6 +198,7 @@ local LISTENER = scope.kind({
     self.active:open()
   end,
   drain = Listener.close,
+  dismiss = Listener.close,
 })
 
 ---@param channels string|string[]
@@ -230,6 +232,7 @@ function M.new(pool, siblings, channels, f, given)
   local self = setmetatable({ pool = pool, siblings = siblings, sql = sql, f = f, active = core.gate(),
     on_gap = on_gap, spawner = { what = "listener", owner = scope.current() or scope.process } }, Listener)
   self.spawner.record = records.without_backlog(records.of(nil, "subscription", "postgres " .. sql, f))
+  self.spawner.term = terms.adopt(LISTENER, self, f)
   local attempt <close> = defer(self.close, self)
   if not pool.is_closed then
     siblings[self] = true

@@ -31,6 +31,7 @@ local reading = require("holt.objects.object.reading")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
+local terms = require("holt.script.terms")
 local trace = require("holt.trace")
 local unfinished = require("holt.schedule.unfinished")
 local wait_queue = require("holt.util.wait_queue")
@@ -350,6 +351,7 @@ local function run(self, due, claim_seconds)
       end_run(self, own)
       ended:open()
     end)
+    local _ <close> = self.term and terms.enter(self.term)
     quota.schedule_tasks[own.current] = true
     self.runs[own] = true
     core.go_quiet(watch_run, self, own, due, ended)
@@ -488,6 +490,7 @@ local function serve(self)
   scope.await_formers(self.formers or {}, 0)
   self.formers = nil
   self.run_ended:wait_until(function() return not has_run(self) end) -- It is of this node's last term as leader.
+  local _ <close> = self.term and terms.enter(self.term) -- The jobs of its workers run in that term.
   local context = { role = "work", scope = self.owner }
   local workers = self.queue and not self.is_closed and scope.within(context, self.queue.work, self.queue, self.f)
   local _ <close> = defer(function()
@@ -629,6 +632,7 @@ local SCHEDULE = scope.kind({
     end
   end,
   close = Schedule.close,
+  dismiss = Schedule.close,
 })
 
 function Schedule:__tostring()
@@ -840,6 +844,7 @@ function M.new(node, level, ...)
   self.office = given.leader and offices.new(node, function()
     serve(self)
   end) or nil
+  self.term = terms.adopt(SCHEDULE, self, f)
   records.tie(self.record, scope.add(SCHEDULE, self, node, self.id))
   return self
 end

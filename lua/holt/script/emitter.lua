@@ -13,6 +13,7 @@ local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
+local terms = require("holt.script.terms")
 
 local M = {}
 
@@ -35,6 +36,7 @@ local BY_FUNCTION, EMPTY = { field = "f" }, indexed_list.EMPTY
 ---@field private what string
 ---@field node? holt.Node Its close waits for the handlers under way.
 ---@field source? holt.Node The events come from this node also across a reload, so a listener that returns late has missed some.
+---@field outlives_terms? boolean Its listeners do not end with the term that has added them.
 ---@field private on_change? fun(name: string, count: integer)
 ---@field advise? fun(method: string, name: string): string What a script may have meant by a name that is not among the events.
 local Emitter = {}
@@ -88,6 +90,10 @@ local function forget(self, run, reason)
   end
 end
 
+local function is_listening(listener)
+  return (listener.emitter.handlers[listener.name] or EMPTY):has(listener)
+end
+
 -- Listeners go on hearing during a stop: nothing would bring these events again.
 local LISTENER = scope.kind({
   name = "listener",
@@ -95,6 +101,12 @@ local LISTENER = scope.kind({
   drain = function(group, reason)
     for emitter in pairs((reason == "reload" or reason == "refused") and group.members or {}) do
       forget(emitter, group.scope, reason)
+    end
+  end,
+  dismiss = function(listener)
+    if is_listening(listener) then
+      retire(listener.emitter, listener)
+      note_change(listener.emitter, listener.name)
     end
   end,
 })
@@ -106,10 +118,6 @@ local function check_name(self, method, name)
     local advice = self.advise and self.advise(method, name) or ""
     arguments.refuse(what, "there is no event '%s'%s%s", name, options.suggest(name, self.names), advice)
   end
-end
-
-local function is_listening(listener)
-  return (listener.emitter.handlers[listener.name] or EMPTY):has(listener)
 end
 
 -- The events of a listener that wait for the bound, or for their turn.
@@ -161,6 +169,9 @@ local function add(self, method, name, f, opts, is_own)
   listener.call = invoke.call
   listener.is_own = is_own
   listener.is_patient = concurrency == 1
+  if not self.outlives_terms then
+    listener.term = terms.adopt(LISTENER, listener, f)
+  end
   if self.bounded and not is_own then
     lanes.join(lane_for(self, concurrency or 1), listener)
   end
@@ -330,6 +341,7 @@ local function call_quietly(listener, tell, ...)
     return
   end
   listener.is_due = nil
+  local _ <close> = listener.term and terms.enter(listener.term)
   local outcome, problem = invoke.try(listener.record, listener.f, ...)
   if outcome == "failed" then
     invoke.log_failure(listener.record, problem)

@@ -15,6 +15,7 @@ local indexed_list = require("holt.util.indexed_list")
 local lists = require("holt.util.lists")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
+local terms = require("holt.script.terms")
 
 local M = {}
 
@@ -38,6 +39,8 @@ local SERVICE_INDEX = { field = "subject" }
 ---@field id? integer Tells it from other handlers with the same function.
 ---@field noted? holt.IndexedList The list in which it waits while its scope prepares.
 ---@field counters? userdata Of its record.
+---@field node? holt.Node It is set with `term`.
+---@field term? holt.Term
 
 ---@class holt.ResourceGroup
 ---@field noted? holt.IndexedList The handlers of events, or the services, that wait while the scope prepares.
@@ -51,8 +54,13 @@ local SERVICE_INDEX = { field = "subject" }
 ---@field counters? userdata Of its record.
 ---@field number? integer The binding's, while it serves.
 ---@field noted? holt.IndexedList The list in which it waits while its scope prepares.
+---@field node holt.Node
+---@field term? holt.Term
 
 local served = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, table<string, holt.Served>> By node and subject.
+
+-- The handlers of terms, by function. The runtime has only their wrappers, so it cannot find them for `off`.
+local wrapped = setmetatable({}, { __mode = "k" }) ---@type table<function, table<holt.NotedHandler, true>>
 
 ---@param group holt.ResourceGroup
 ---@param visit holt.WorkVisitor
@@ -86,8 +94,8 @@ end
 ---@return holt.Error? err
 local function subscribe(node, handler, run)
   local on = handler.is_once and core.node_once or core.node_on
-  return on(node, handler.pattern, handler.f, handler.concurrency, run.number, handler.group, handler.counters, handler.id,
-    handler.hears_own)
+  return on(node, handler.pattern, terms.bind(handler, handler.f), handler.concurrency, run.number, handler.group, handler.counters,
+    handler.id, handler.hears_own)
 end
 
 -- A handler takes the place of a former one with the same key.
@@ -232,6 +240,9 @@ local HANDLER = scope.kind({
       core.node_cancel_work(group.node, group.scope.number, false, spared)
     end
   end,
+  dismiss = function(handler)
+    M.remove(handler.node, handler)
+  end,
 })
 
 local last_id = 0
@@ -248,6 +259,12 @@ function M.on(node, handler)
   last_id = last_id + 1
   handler.id = last_id
   handler.counters = records.of_script(node, "event", handler.pattern, handler.f, run).counters
+  handler.term = terms.adopt(HANDLER, handler, handler.f)
+  if handler.term then
+    handler.node = node
+    wrapped[handler.f] = wrapped[handler.f] or setmetatable({}, { __mode = "k" })
+    wrapped[handler.f][handler] = true
+  end
   if run.state ~= "preparing" then
     return subscribe(node, handler, run)
   end
@@ -286,6 +303,22 @@ local function unsubscribe(node, pattern, f)
   return found
 end
 
+-- Take away the newest handler that a term has set with this function.
+---@param node holt.Node
+---@param pattern string
+---@param f? function
+---@return boolean found
+local function unsubscribe_wrapped(node, pattern, f)
+  local ids = {}
+  for handler in pairs(wrapped[f] or {}) do
+    if handler.node == node and handler.pattern == pattern then
+      ids[#ids + 1] = handler.id
+    end
+  end
+  table.sort(ids, function(a, b) return a > b end)
+  return lists.any(ids, function(id) return unsubscribe(node, pattern, id) end)
+end
+
 ---As core.node_off. A run that prepares takes away only its own handlers.
 ---@param node holt.Node
 ---@param pattern string
@@ -294,7 +327,7 @@ end
 function M.off(node, pattern, f)
   local run = owner()
   if run.state ~= "preparing" then
-    return unsubscribe(node, pattern, f)
+    return unsubscribe_wrapped(node, pattern, f) or unsubscribe(node, pattern, f)
   end
   local noted = scope.group(run, HANDLER, node).noted or indexed_list.EMPTY
   local same = noted:with(pattern):with(f)
@@ -325,9 +358,10 @@ end
 ---@return holt.Error? err
 local function serve(node, service, former)
   local run = service.scope.number
-  local number, err = former and core.node_reserve(node, former.number, service.f, service.concurrency, run, service.counters), nil
+  local f = terms.bind(service, service.f)
+  local number, err = former and core.node_reserve(node, former.number, f, service.concurrency, run, service.counters), nil
   if not number then
-    number, err = core.node_serve(node, service.subject, service.f, service.concurrency, false, run, service.counters)
+    number, err = core.node_serve(node, service.subject, f, service.concurrency, false, run, service.counters)
   end
   if number then
     service.number, served[node][service.subject] = number, service
@@ -408,6 +442,9 @@ local SERVICE = scope.kind({
       core.node_cancel_work(group.node, group.scope.number, true, spared)
     end
   end,
+  dismiss = function(service)
+    M.unserve(service.node, service)
+  end,
 })
 
 ---As core.node_serve.
@@ -420,7 +457,8 @@ local SERVICE = scope.kind({
 function M.serve(node, subject, f, concurrency)
   local run = owner()
   local group = scope.group(run, SERVICE, node)
-  local service = { subject = subject, f = f, concurrency = concurrency, scope = run }
+  local service = { subject = subject, f = f, concurrency = concurrency, scope = run, node = node }
+  service.term = terms.adopt(SERVICE, service, f)
   scope.note_listener(node, REQUEST, subject)
   service.counters = records.of_script(node, "service", subject, f, run).counters
   if run.state ~= "preparing" then

@@ -10,6 +10,7 @@ local options = require("holt.util.options")
 local paths = require("holt.util.paths")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
+local terms = require("holt.script.terms")
 local text = require("holt.util.text")
 
 local M = {}
@@ -152,6 +153,7 @@ local function run(name, loader, data)
     loading[name] = nil
     record.gate:open()
   end)
+  local _ <close> = terms.enter(nil) -- A module runs once, and serves later terms too.
   local value
   if is_holts(name) then
     value = loader(name, data)

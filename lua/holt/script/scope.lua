@@ -8,6 +8,7 @@
 --       └──────────────────────────── its top level raises ─────────────────────────────────────────────────┘
 --
 -- A resource registers with `add`, under a kind that says what each move means for it. drain.lua and reload.lua make the moves.
+-- What the function of `on_leader` or of an owner opens may end earlier, with its term (terms.lua).
 -- @module holt.script.scope
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -49,6 +50,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field cancel? fun(resource: any, spared: table<lightuserdata, true>, reason: holt.EndReason) Cancel its tasks, except the spared ones.
 ---@field overdue? fun(resource: any) A reload's `drain_timeout` is over: cancel the work that holds up its successor.
 ---@field close? fun(resource: any, reason: holt.EndReason) Give back what it holds.
+---@field dismiss? fun(resource: any) Its term is over: take nothing new, and end. It gets what `terms.adopt` was given.
 
 ---@class holt.ScopeEntry
 ---@field resource any

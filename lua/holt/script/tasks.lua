@@ -7,6 +7,7 @@ local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local spawn = require("holt.script.spawn")
+local terms = require("holt.script.terms")
 local trace = require("holt.trace")
 
 local M = {}
@@ -68,6 +69,7 @@ local TIMER = scope.kind({
       timer:cancel()
     end
   end,
+  dismiss = Timer.cancel,
 })
 
 -- The timers of the top level, of its tasks and of their timers end with their run. Work under way may need the others.
@@ -77,6 +79,7 @@ local function new_timer(what, record, f, body)
   local timer = setmetatable({ is_waiting = true, is_over = false }, Timer)
   timer.spawner = { what = "timer", owner = run or scope.process, scope = run, record = record }
   timer.task = core.name_task(go(body, timer), "timer", f)
+  timer.spawner.term = terms.adopt(TIMER, timer)
   if run and (run.state == "preparing" or run.state == "active") then
     scope.group(run, TIMER).members[timer] = true
   elseif run then
@@ -108,6 +111,7 @@ function M.after(seconds, f, ...)
   return new_timer("holt.after", record, f, function(timer)
     if await(timer, seconds) then
       timer.is_waiting, timer.is_over = false, true
+      timer.spawner.task = timer.task
       run(timer.spawner, f, table.unpack(values, 1, count))
     end
   end)
@@ -159,7 +163,7 @@ function M.every(seconds, f)
           spawn.run(timer.spawner, f)
         end
       end)
-      core.name_task(run, "timer", f)
+      timer.spawner.task = core.name_task(run, "timer", f)
       gate:wait()
       local late = now() - due
       due = due + seconds * math.max(1, math.floor(late / seconds) + 1)

@@ -218,9 +218,10 @@ function Node:object(name, options) end
 ---@return holt.Error? err not_found, locked, no_quorum, unknown, timeout, closed
 function Node:destroy(name, options) end
 
----Run `f()` in a task each time this node becomes the leader. The task is canceled when leadership ends.
+---Run `f()` in a task each time this node becomes the leader. When leadership ends, the task is canceled, and what it has started ends.
+---After an error or `nil, err` the same happens, and `f` starts again with exponential backoff.
 ---A client never leads, and logs a warning.
----@param f fun()
+---@param f fun(): ...
 ---@return holt.Office
 function Node:on_leader(f) end
 
@@ -306,7 +307,7 @@ function Node:txn(body, options) end
 ---@class holt.Office
 local Office = {}
 
----Stop running the function, and cancel a run in progress. False if already closed.
+---Stop running the function, cancel a run in progress, and end what it has started. False if already closed.
 ---@return boolean
 function Office:close() end
 
@@ -584,7 +585,7 @@ function Map:copy(options) end
 function Map:watch(options) end
 
 ---Run `f(key, owner)` in a task for each key of this node's share. It starts again after an error or a reload, and is canceled when the
----key or the ownership ends.
+---key or the ownership ends. What it has started ends with it.
 ---@param f fun(key: any, owner: holt.Owner): ...
 ---@param options? holt.OwnOptions
 ---@return holt.Owners|nil owners

@@ -28,6 +28,15 @@ function core.record_leave(counters, task) end
 ---@return any ...
 function core.record_try(counters, on_error, f, ...) end
 
+---It must not wait. It may replace the value in `raised`. If it returns true, a cancellation that the task has not received is dropped.
+---@alias holt.EndObserver fun(task: lightuserdata, is_call: boolean, raised: holt.Raised|nil): boolean
+
+---Have `observer` called once: at the end of the outermost `record_try` that this task is in, or else at the end of the task.
+---@param task lightuserdata
+---@param observer holt.EndObserver All tasks share one, the latest.
+---@return boolean is_call The task is in a `record_try`.
+function core.observe_end(task, observer) end
+
 ---@param counters userdata
 ---@return integer calls
 ---@return integer running

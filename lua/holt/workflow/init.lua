@@ -41,6 +41,7 @@ local scope = require("holt.script.scope")
 local spans = require("holt.workflow.spans")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
+local terms = require("holt.script.terms")
 local view = require("holt.workflow.admin.view")
 local waits = require("holt.workflow.deploy.waits")
 local worker = require("holt.workflow.worker")
@@ -118,6 +119,14 @@ object.finish(Workflow, "workflow", "store")
 
 --- The methods of a node ----------------------------------------------------------------------------------------------
 
+-- Its workers and their helpers are resources of a scope themselves.
+local WORKFLOW = scope.kind({
+  name = "worker",
+  dismiss = function(self)
+    core.go_quiet(self.close, self)
+  end,
+})
+
 ---@param self holt.workflow.Handle
 ---@param count integer
 local function hire(self, count)
@@ -126,6 +135,7 @@ local function hire(self, count)
   self.declaration = archive.declare(self)
   local settings = { count = count, supplier = self.adoption, report_failure = attempts.report_failure, give_back = attempts.give_back }
   settings.tracer = spans
+  settings.term = terms.adopt(WORKFLOW, self, self.f)
   self.signature = attempted.signature(self.version, self.node.name)
   self.request = { attempts = 0, worker = recall.lease_name(self) .. next_step.MARK }
   self.successors = {}

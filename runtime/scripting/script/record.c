@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/cold.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "scripting/script/script_impl.h"
 
@@ -114,21 +115,91 @@ void holt_record_leave(struct holt_script *script, const struct holt_record *rec
   if (depth > 1) holt__record_switch(script, task);
 }
 
+/* NULL: no task that has not ended is at this address. */
+static struct holt_task *find_task(struct holt_script *script, const void *address) {
+  if (address == script->current) return script->current;
+  HOLT_LIST_EACH(&script->live, at, next) {
+    struct holt_task *task = HOLT_CONTAINER(at, struct holt_task, live);
+    if (task == address) return task;
+  }
+  return NULL;
+}
+
 void holt_record_leave_parked(struct holt_script *script, const struct holt_record *record,
                               const void *address) {
   if (record == NULL || record->running == 0) return;
-  HOLT_LIST_EACH(&script->live, at, next) {
-    struct holt_task *task = HOLT_CONTAINER(at, struct holt_task, live);
-    if (task != address) continue;
-    if (task->records.depth > 0 && holt_record_of_task(task) == record->id) pop(task);
-    return;
+  struct holt_task *task = find_task(script, address);
+  if (task != NULL && task->records.depth > 0 && holt_record_of_task(task) == record->id) pop(task);
+}
+
+static char observer_key; /* The place of the observer in the registry. */
+
+bool holt_record_observe_end(lua_State *L, const void *address) {
+  struct holt_task *task = find_task(holt_script_of(L), address);
+  if (task == NULL) return luaL_error(L, "internal error: this task has ended") != 0;
+  lua_rawsetp(L, LUA_REGISTRYINDEX, &observer_key);
+  bool is_in_try = task->records.tries > 0;
+  if (is_in_try)
+    task->records.is_try_observed = true;
+  else
+    task->records.is_task_observed = true;
+  return is_in_try;
+}
+
+struct observed_end {
+  struct holt_task *task;
+  bool is_try;
+  lua_State *failed; /* The failure is on top of it. NULL: the code has returned. */
+};
+
+static void call_observer(lua_State *L, void *arg) {
+  const struct observed_end *end = arg;
+  lua_rawgetp(L, LUA_REGISTRYINDEX, &observer_key);
+  lua_pushlightuserdata(L, end->task);
+  lua_pushboolean(L, end->is_try);
+  if (end->failed == NULL) {
+    lua_pushnil(L);
+  } else if (lua_istable(end->failed, -1) && lua_checkstack(end->failed, 1)) {
+    lua_pushvalue(end->failed, -1);
+    lua_xmove(end->failed, L, 1);
+  } else { /* For want of memory the failure is only a message. */
+    lua_newtable(L);
   }
+  lua_call(L, 3, 1);
+  if (lua_toboolean(L, -1)) end->task->is_cancel_pending = false;
+}
+
+static HOLT_COLD void tell_observer(struct holt_task *task, bool is_try, lua_State *failed) {
+  struct observed_end end = {.task = task, .is_try = is_try, .failed = failed};
+  struct holt_err err;
+  if (is_try)
+    task->records.is_try_observed = false;
+  else
+    task->records.is_task_observed = false;
+  if (task->script->is_closing) return;
+  if (holt_lua_call(task->script, call_observer, &end, &err) != 0)
+    holt_log(HOLT_LOG_ERROR, "%s", err.message);
+}
+
+void holt_record_begin_try(struct holt_script *script) {
+  if (script->current != NULL) script->current->records.tries++;
+}
+
+void holt_record_end_try(struct holt_script *script, lua_State *L, bool ok) {
+  struct holt_task *task = script->current;
+  if (task == NULL || task->records.tries == 0) return; /* Another task may resume a script's coroutine. */
+  task->records.tries--;
+  if (task->records.tries == 0 && task->records.is_try_observed) tell_observer(task, true, ok ? NULL : L);
 }
 
 void holt__record_end(struct holt_task *task) {
   if (task->records.depth > 0)
     task->records.last_id = task->records.calls[task->records.depth - 1].record->id;
   while (task->records.depth > 0) pop(task);
+  task->records.tries = 0;
+  lua_State *failed = task->has_failed || task->was_reset ? task->co : NULL;
+  if (task->records.is_try_observed) tell_observer(task, true, failed);
+  if (task->records.is_task_observed) tell_observer(task, false, failed);
 }
 
 void holt__record_park(struct holt_task *task) {

@@ -35,6 +35,9 @@ struct holt_record_stack {
   unsigned depth;
   lua_Integer last_id; /* The record whose call has ended last; 0: none. */
   struct holt_record_call calls[HOLT_RECORD_DEPTH];
+  unsigned tries;        /* The protected calls of handlers that are under way. */
+  bool is_task_observed; /* See holt_record_observe_end. */
+  bool is_try_observed;
 };
 
 /* The measurement under way in a script. */
@@ -61,6 +64,15 @@ lua_Integer holt_record_of_task(const struct holt_task *task);
 /* The id of the record that an error belongs to which is being reported now; 0: none. */
 lua_Integer holt_record_of_error(const struct holt_script *script);
 uint64_t holt_record_oldest_ms(const struct holt_script *script, const struct holt_record *record);
+
+/* The running task begins a protected call of a handler. */
+void holt_record_begin_try(struct holt_script *script);
+/* That call has ended. Unless it is `ok`, its failure is on top of `L`. */
+void holt_record_end_try(struct holt_script *script, lua_State *L, bool ok);
+/* Have the function on top of `L`, which is popped, called once: at the end of the outermost protected call
+ * that the task at `address` is in, or else at the end of that task. Returns whether it is in such a call.
+ * All tasks share one observer, the latest. Raises an error if there is no such task. */
+bool holt_record_observe_end(lua_State *L, const void *address);
 
 /* For the scheduler: measure for this task from now on (it may be NULL); the task parks; it has ended. */
 void holt__record_switch(struct holt_script *script, struct holt_task *task);

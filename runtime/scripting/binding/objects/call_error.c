@@ -86,6 +86,15 @@ static bool is_led(struct holt_cluster *cluster) {
   return has_quorum && holt_cluster_has_state(cluster);
 }
 
+/* A script knows the semaphore `lock:NAME` as the lock NAME. */
+static void name_object(const struct lua_object *object, char *out, size_t cap) {
+  static const char LOCK[] = "lock:";
+  if (object->kind == HOLT_KIND_SEMAPHORE && strncmp(object->name, LOCK, strlen(LOCK)) == 0)
+    snprintf(out, cap, "lock '%s'", object->name + strlen(LOCK));
+  else
+    snprintf(out, cap, "%s '%s'", holt_kind_name(object->kind), object->name);
+}
+
 static void describe_quota_refusal(struct lua_node *node, const struct lua_object *object,
                                    struct holt_err *err) {
   struct holt_cluster *cluster = holt__open_cluster(node, NULL);
@@ -93,14 +102,17 @@ static void describe_quota_refusal(struct lua_node *node, const struct lua_objec
     holt_cluster_refusal(cluster, err);
   else
     holt_err_code(err, HOLT_EQUOTA);
-  if (object != NULL) holt_err_prefix(err, "%s '%.100s'", holt_kind_name(object->kind), object->name);
+  if (object == NULL) return;
+  char subject[300];
+  name_object(object, subject, sizeof subject);
+  holt_err_prefix(err, "%.120s", subject);
 }
 
 int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *blame, int code) {
   struct holt_err err;
   char subject[300], more[600] = "";
   if (blame->object != NULL)
-    snprintf(subject, sizeof subject, "%s '%s'", holt_kind_name(blame->object->kind), blame->object->name);
+    name_object(blame->object, subject, sizeof subject);
   else
     snprintf(subject, sizeof subject, "%s", blame->what);
   struct holt_cluster *cluster = holt__open_cluster(node, NULL);

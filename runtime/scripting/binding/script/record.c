@@ -69,8 +69,10 @@ static int finish_try(lua_State *L, int status, lua_KContext entered) {
   if (entered != 0) holt_record_leave(script, (struct holt_record *)entered);
   holt_hooks_end_call(script, L);
   luaL_checkstack(L, 2, NULL);
-  if (status != LUA_OK && status != LUA_YIELD) {
-    if (!lua_istable(L, FIRST_RESULT)) wrap_uncaught(L);
+  bool ok = status == LUA_OK || status == LUA_YIELD;
+  if (!ok && !lua_istable(L, FIRST_RESULT)) wrap_uncaught(L);
+  holt_record_end_try(script, L, ok);
+  if (!ok) {
     lua_pushliteral(L, "raised");
   } else if (lua_isnil(L, FIRST_RESULT) && !lua_isnoneornil(L, FIRST_RESULT + 1)) {
     lua_settop(L, FIRST_RESULT + 1);
@@ -88,8 +90,19 @@ static int l_try(lua_State *L) {
   struct holt_record *record = lua_toboolean(L, COUNTERS) ? *check_box(L) : NULL;
   int count = lua_gettop(L) - 3;
   luaL_argcheck(L, count >= 0 && lua_isfunction(L, CATCH), CATCH, "internal error: expected two functions");
-  lua_KContext entered = holt_record_enter(holt_script_of(L), record) ? (lua_KContext)record : 0;
+  struct holt_script *script = holt_script_of(L);
+  lua_KContext entered = holt_record_enter(script, record) ? (lua_KContext)record : 0;
+  holt_record_begin_try(script);
   return finish_try(L, lua_pcallk(L, count, LUA_MULTRET, CATCH, entered, finish_try), entered);
+}
+
+/* observe_end(task, observer) -> is_call: see holt_record_observe_end */
+static int l_observe_end(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TLIGHTUSERDATA);
+  luaL_checktype(L, 2, LUA_TFUNCTION);
+  lua_settop(L, 2);
+  lua_pushboolean(L, holt_record_observe_end(L, lua_touserdata(L, 1)));
+  return 1;
 }
 
 /* record_read(counters) -> calls, running, seconds, bytes, oldest, backlog, is_held */
@@ -128,8 +141,9 @@ static int l_place_of(lua_State *L) {
 void holt_binding_records(lua_State *L) {
   static const luaL_Reg methods[] = {{"__gc", l_gc}, {"__close", l_leave}, {NULL, NULL}};
   static const luaL_Reg functions[] = {
-      {"record_new", l_new},   {"record_enter", l_enter}, {"record_leave", l_leave}, {"record_try", l_try},
-      {"record_read", l_read}, {"record_ids", l_ids},     {"place_of", l_place_of},  {NULL, NULL}};
+      {"record_new", l_new},    {"record_enter", l_enter},      {"record_leave", l_leave},
+      {"record_try", l_try},    {"record_read", l_read},        {"record_ids", l_ids},
+      {"place_of", l_place_of}, {"observe_end", l_observe_end}, {NULL, NULL}};
   luaL_newmetatable(L, COUNTERS_TYPE);
   lua_pushvalue(L, -1);
   luaL_setfuncs(L, methods, 1);

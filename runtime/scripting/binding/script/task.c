@@ -658,8 +658,8 @@ static int doze_finish(lua_State *L, struct holt_wait *wait) {
   return 1;
 }
 
-/* doze(period, limit, gate?) -> whether the gate has ended it: one round of a wait of `limit` seconds. A
- * simulation may skip the other rounds. */
+/* doze(period, limit, gate?, goes_first?) -> whether the gate has ended it: one round of a wait of `limit`
+ * seconds. A simulation may skip the other rounds. See wait_first for `goes_first`. */
 static int l_doze(lua_State *L) {
   uint64_t period_ms = holt_lua_check_seconds(L, 1), limit_ms = holt_lua_check_seconds(L, 2);
   struct lua_gate *gate = lua_isnoneornil(L, 3) ? NULL : holt__check_gate(L, 3);
@@ -671,6 +671,7 @@ static int l_doze(lua_State *L) {
   holt_wait_check(L);
   struct waiter *waiter = waiter_new(L, doze_finish, period_ms);
   waiter->timer.slack_ms = limit_ms - period_ms;
+  waiter->goes_first = lua_toboolean(L, 4);
   if (gate != NULL) holt_list_push(&gate->waiters, &waiter->node);
   return holt_wait_park(L, &waiter->wait);
 }
