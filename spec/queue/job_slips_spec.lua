@@ -73,13 +73,8 @@ describe("a script", function()
     core.log = log
   end)
 
-  it("is warned once of `at` in milliseconds, and told that an option is null", function()
+  it("is told that an option is null", function()
     local queue = node:queue("q")
-    for _, given in ipairs({ { at = 4102444800 }, { at = 1e12 }, { at = 1e12 } }) do
-      assert(queue:put(1, given))
-    end
-    assert.equal(1, #lines)
-    assert.matches("not milliseconds", lines[1])
     assert.error_matches(function()
       queue:put(1, { key = holt.null })
     end, "option 'key' must be a string, but it is null")

@@ -95,6 +95,8 @@ local function probes_of(call)
       table.insert(probes, { position = position, "raises" })
       if takes_function(call.params[position + 1]) then
         table.insert(probes, { position = position, swapped_with = position + 1, "raises" })
+      elseif takes_function(call.params[position - 1]) then
+        table.insert(probes, { position = position, swapped_with = position - 1, "raises", "refuses the order" })
       end
     elseif param.is_optional and not takes_tables(param) and TAKE_A_TABLE[name_of(call)] ~= param.name then
       table.insert(probes, { position = position, "raises", "warns", "fails otherwise" })
@@ -211,10 +213,10 @@ local function shared_objects(try, _, node)
   try("Workers", node:queue("idle"):work(nothing))
   try("Lock", (node:lock("lock")), { name = "lost" })
   try("Watch", (map:watch()))
-  try("Subscriptions", emitter.subscriptions, { name = "subscribe" })
-  try("SharedEmitter", emitter, { name = "error" })
-  try("Counter", counter, { name = "change", given = (counter:export()) })
-  try("Queue", queue, { name = "push", ids = { "a" } })
+  try("Subscriptions", emitter.subscriptions, { name = "added" })
+  try("SharedEmitter", emitter, { name = "dropped" })
+  try("Counter", counter, { name = "update", given = (counter:export()) })
+  try("Queue", queue, { name = "add", ids = { "a" } })
   try("Record", node:record("record"), { name = "insert" })
   try("RemoteMap", remote)
   try("Map", node:map("copied", { offline = true }), { name = "insert" })
@@ -222,7 +224,7 @@ local function shared_objects(try, _, node)
     try("Container", object, { given = { kind = object.kind, [object.kind == "queue" and "items" or "entries"] = {} } })
   end
   for _, object in ipairs({ map, queue, node:record("record"), remote, counter, emitter }) do
-    try("Shared", object, { name = "error" })
+    try("Shared", object, { name = "close" })
   end
   try("Workflow", flow)
   local run = node:workflow("flow", { attempts = 1 }, function(w)

@@ -153,14 +153,14 @@ end
 ---@param is_own? boolean The listener is holt's own: it gets replayed events too, and waits for no other listener.
 local function add(self, method, name, f, opts, is_own)
   local what, is_once = ("%s:%s"):format(self.what, method), method == "once"
+  check_name(self, method, name)
+  f = arguments.handler(what, f)
   local concurrency
   if not self.bounded then
     options.surplus_options(what, opts)
   elseif opts then
     concurrency = options.check_trailing(what, opts, RULES).concurrency
   end
-  check_name(self, method, name)
-  f = arguments.handler(what, f)
   local run = scope.current()
   run = run and (run.state == "preparing" or run.state == "active") and run or nil
   local owner = run or scope.process
