@@ -2,7 +2,7 @@
  *
  * - main returns a number: the process ends with it. It returns nothing: the process lives while anything is
  * left that could happen (a node, a timer, a connection), then runs the hooks of holt.on_stop and ends with
- * 0.
+ * 0, or with 1 if the script has an unhandled failure.
  * - main raises: message and traceback on stderr, exit code 1.
  * - holt.exit(code) ends the process after the present turn. */
 #include <fcntl.h>
@@ -153,6 +153,21 @@ static void leave_hung_disk(struct holt_env *env) {
   _Exit(1);
 }
 
+/* Nothing is left that could happen, and no exit was asked for. */
+static int code_of_idle(const struct program *program) {
+  if (!program->has_ended) {
+    fprintf(stderr,
+            "%sholt: the script waits for something that can never happen: nothing is left that could "
+            "wake it (no timer, no connection, no task)\n",
+            holt_log_priority(HOLT_LOG_ERROR));
+    return 1;
+  }
+  if (holt_script_failure_count(program->script) == 0) return 0;
+  holt_log(HOLT_LOG_ERROR, "the script exits with code 1, because it has not handled an earlier failure; "
+                           "if that does not matter, end it with holt.exit(0)");
+  return 1;
+}
+
 int main(int argc, char **argv) {
   holt_cli_fork_init();
   holt_env_uv_survive_writes(); /* a reader that left shows as a failed write */
@@ -177,13 +192,7 @@ int main(int argc, char **argv) {
   if (is_on) turn_while_alive(program.script);
   if (program.has_ended && holt_task_new(program.script, &finish_job, &program) != NULL)
     turn_while_alive(program.script);
-  if (!holt_script_is_exiting(program.script, &code) && !program.has_ended) {
-    fprintf(stderr,
-            "%sholt: the script waits for something that can never happen: nothing is left that could "
-            "wake it (no timer, no connection, no task)\n",
-            holt_log_priority(HOLT_LOG_ERROR));
-    code = 1;
-  }
+  if (!holt_script_is_exiting(program.script, &code)) code = code_of_idle(&program);
   holt_script_free(program.script);
   leave_hung_disk(env);
   holt_env_free(env);

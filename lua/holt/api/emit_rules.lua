@@ -1,4 +1,4 @@
---- Checks an event of `holt emit` or of the API against the node's own certificate, since its peers would drop the event in silence.
+--- Checks a node's events against its own certificate, since its peers drop a forbidden event, and `node:emit` does not wait for them.
 -- @module holt.api.emit_rules
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -36,6 +36,17 @@ function M.check(node, subject, is_imported)
   end
   local text = "the certificate of node %s does not allow 'emit %s'; holt keys renew gives it other rules"
   error(errors.new("denied", text:format(node.name, subject)), 0)
+end
+
+---The number of events that the node has emitted in vain, because its certificate forbids their subjects.
+---@param node holt.Node
+---@return integer
+function M.count_denied(node)
+  local count = core.node_forbidden_emits(node)
+  if count == 0 or can_bypass_rules(node) then
+    return 0
+  end
+  return count
 end
 
 return M

@@ -53,10 +53,13 @@ local function report(subscription, subject, raised)
     return
   end
   records.count_error(subscription.record, raised.value)
-  invoke.report(raised, ("the NATS handler of '%s'"):format(subject), function(err)
+  local is_unhandled = invoke.report(raised, ("the NATS handler of '%s'"):format(subject), function(err)
     local is_heard = subscription.client.events:fire("error", err)
     return is_heard, is_heard
   end)
+  if is_unhandled then
+    core.count_failure()
+  end
 end
 
 -- Move the messages that wait to the front.

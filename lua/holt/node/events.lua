@@ -212,10 +212,11 @@ end
 ---@param traceback string
 ---@param what string
 ---@param owner? holt.Node
+---@return boolean is_unhandled
 function M.raised(value, traceback, what, owner)
   records.count_reported(value, owner)
   local has_code = type(value) == "table" and type(value.code) == "string"
-  invoke.report({ value = value, traceback = traceback, is_error = has_code }, what, function(err)
+  return invoke.report({ value = value, traceback = traceback, is_error = has_code }, what, function(err)
     local is_heard = false
     for _, node in ipairs(owner and { owner } or nodes.all()) do
       node.last_error = { at = core.now(), code = err.code, message = ("The %s raised: %s"):format(what, errors.text(value)) }

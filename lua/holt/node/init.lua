@@ -405,12 +405,13 @@ end
 ---@param traceback string
 ---@param what string
 ---@param owner? holt.Node
+---@return boolean is_unhandled
 function M.report(value, traceback, what, owner)
   if M.is_end(value) then
     core.log("info", ("%s ends because its node has closed: %s"):format(what, errors.text(value)))
-  else
-    events.raised(value, traceback, what, owner)
+    return false
   end
+  return events.raised(value, traceback, what, owner)
 end
 
 core.set_error_sink(M.report)

@@ -5,6 +5,7 @@ local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
+local exit = require("holt.node.exit")
 local fields = require("holt.node.fields")
 local fleet = require("holt.fleet")
 local lanes = require("holt.script.lane")
@@ -72,6 +73,9 @@ local function close(node, folders)
   keep_quorum(node)
   local seconds = drain.time_left(node)
   fleet.closing(node)
+  if exit.report_denied(node) > 0 then
+    core.count_failure()
+  end
   local let_go = is_stalled(node) and LET_GO_UNFIT or LET_GO
   local holding = core.go_quiet(end_hold, node)
   node[peers.CHANGED]:wake_all() -- The waiting tasks run when the next call has begun to close the node.

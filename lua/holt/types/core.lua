@@ -246,9 +246,12 @@ function core.go_lasting(f, ...) end
 ---@return T
 function core.mark_err(err) end
 
----What a task or handler raised goes to `sink(err, traceback, what, node)`; false: nobody heard it, log it.
+---What a task or handler raised goes to `sink(err, traceback, what, node)`, which returns whether the error is unhandled.
 ---@param sink fun(err: any, traceback: string, what: string, node: table|nil): boolean?
 function core.set_error_sink(sink) end
+
+---Count a failure that nothing has handled. A script that ends by itself then exits with 1.
+function core.count_failure() end
 
 ---What the runtime calls for the failures that are no `error` event. None of them may wait.
 ---@class holt.FailureHooks

@@ -483,6 +483,11 @@ function core.node_identity(node) end
 ---@return holt.Error? err
 function core.node_stats(node) end
 
+---The number of the node's own events that its certificate has forbidden. It is 0 once the node is closed.
+---@param node table
+---@return integer
+function core.node_forbidden_emits(node) end
+
 ---The receivers that have held up events in the last five seconds, and how many seconds each was behind.
 ---@param node table
 ---@return { name: string, lag: number }[]

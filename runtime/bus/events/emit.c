@@ -143,7 +143,10 @@ int holt_events_send_own(struct holt_events *events, const struct holt_emission 
                                  .subject = emission->subject,
                                  .payload = emission->payload,
                                  .context = emission->context};
-  return emit(events, &wire, emission->is_import && has_subscribers(events, wire.subject), err);
+  int rc = emit(events, &wire, emission->is_import && has_subscribers(events, wire.subject), err);
+  bool is_checked = events->overlay->rules != NULL && rc == 0 && !emission->is_import;
+  if (is_checked && !holt_overlay_may_emit(events->overlay, wire.subject)) events->stats.forbidden++;
+  return rc;
 }
 
 int holt_events_emit(struct holt_events *events, const char *subject, size_t subject_len, uint8_t codec,

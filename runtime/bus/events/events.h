@@ -219,6 +219,7 @@ struct holt_events_stats {
   uint64_t lost;       /* told by `gap` */
   uint64_t expired;    /* older than buffer_timeout */
   uint64_t denied;     /* events and requests of neighbours that the rules of their certificates forbid */
+  uint64_t forbidden;  /* own events, except imports, that the rules of this node's certificate forbid */
   uint64_t no_peer;    /* own events that had no peer, neither connected nor away */
 };
 void holt_events_stats(const struct holt_events *events, struct holt_events_stats *out);

@@ -430,6 +430,10 @@ void holt_overlay_set_rules(struct holt_overlay *overlay, const struct holt_rule
   holt_graph_set_limits(overlay->graph, limits);
 }
 
+bool holt_overlay_may_emit(const struct holt_overlay *overlay, struct holt_buf subject) {
+  return holt_rules_allow(overlay->rules, HOLT_MAY_EMIT, (const char *)subject.data, subject.len);
+}
+
 bool holt_overlay_may_serve(const struct holt_overlay *overlay, struct holt_buf subject) {
   return holt_rules_allow(overlay->rules, HOLT_MAY_SERVE, (const char *)subject.data, subject.len);
 }

@@ -199,6 +199,8 @@ void holt_edge_say(struct holt_edge *edge, enum holt_gossip_kind kind, uint64_t 
 void holt_overlay_set_rules(struct holt_overlay *overlay, const struct holt_rules *rules);
 /* Whether those rules let this node serve the subject (borrowed). */
 bool holt_overlay_may_serve(const struct holt_overlay *overlay, struct holt_buf subject);
+/* Whether they let it emit an event with the subject (borrowed). */
+bool holt_overlay_may_emit(const struct holt_overlay *overlay, struct holt_buf subject);
 /* Whether the neighbour would ignore an event, by the rules of this node's certificate. */
 bool holt_edge_would_refuse(const struct holt_edge *edge, struct holt_buf subject);
 /* Count a breach of the remote's rules, and tell the remote. */

@@ -276,11 +276,11 @@ struct report {
   lua_State *co;
   const char *what;
   int owner_ref;
+  bool is_unhandled;
 };
 
 static void report_body(lua_State *L, void *arg) {
   struct report *report = arg;
-  bool is_heard = false;
   holt_lua_push_failure(L, report->co);
   if (report->script->sink_ref != LUA_NOREF) {
     lua_rawgeti(L, LUA_REGISTRYINDEX, report->script->sink_ref);
@@ -292,20 +292,36 @@ static void report_body(lua_State *L, void *arg) {
     else
       lua_rawgeti(L, LUA_REGISTRYINDEX, report->owner_ref);
     lua_call(L, 4, 1);
-    is_heard = lua_type(L, -1) != LUA_TBOOLEAN || lua_toboolean(L, -1);
+    report->is_unhandled = lua_toboolean(L, -1);
+    return;
   }
-  if (is_heard) return;
   holt_lua_push_text(L, 1);
   holt_log(HOLT_LOG_ERROR, "%s raised an error: %s\n%s", report->what, lua_tostring(L, -1),
            lua_tostring(L, 2));
 }
 
-void holt_script_report(struct holt_script *script, lua_State *co, const char *what, int owner_ref) {
-  if (script->is_closing || !lua_checkstack(co, 2)) return;
-  struct report report = {.script = script, .co = co, .what = what, .owner_ref = owner_ref};
+bool holt_script_report(struct holt_script *script, lua_State *co, const char *what, int owner_ref) {
+  if (script->is_closing) return false;
+  if (!lua_checkstack(co, 2)) return true;
+  struct report report = {
+      .script = script, .co = co, .what = what, .owner_ref = owner_ref, .is_unhandled = true};
   struct holt_err err = {0};
   if (holt_lua_call(script, report_body, &report, &err) != 0)
     holt_log(HOLT_LOG_ERROR, "%s raised an error, and reporting the error failed: %s", what, err.message);
+  return report.is_unhandled;
+}
+
+void holt_script_count_failure(struct holt_script *script) {
+  script->failure_count++;
+}
+
+void holt_script_uncount_failure(struct holt_script *script) {
+  HOLT_ASSERT(script->failure_count > 0);
+  script->failure_count--;
+}
+
+uint64_t holt_script_failure_count(const struct holt_script *script) {
+  return script->failure_count;
 }
 
 /* --- Failures that do not go to the sink ---------------------------------------------------------- */

@@ -290,11 +290,17 @@ int holt_lua_call(struct holt_script *script, void (*body)(lua_State *L, void *a
                   struct holt_err *err);
 
 /* Tell the script's error sink of a failure: `co` is a task's coroutine with the failure value of `ended` on
- * top; `what` names what failed ("handler of 'a.b'"), `owner_ref` is a registry reference or LUA_NOREF. */
-void holt_script_report(struct holt_script *script, lua_State *co, const char *what, int owner_ref);
+ * top; `what` names what failed ("handler of 'a.b'"), `owner_ref` is a registry reference or LUA_NOREF.
+ * Returns whether the failure is unhandled: no listener has heard it, and the work is not tried again. */
+bool holt_script_report(struct holt_script *script, lua_State *co, const char *what, int owner_ref);
 /* The sink is the Lua function on top of L's stack, which is popped: sink(err, traceback, what, owner). It
- * must not wait. Without one, or if it returns false, the failure becomes a log line. */
+ * must not wait, and returns whether the failure is unhandled. Without one the failure becomes a log line. */
 void holt_script_set_sink(lua_State *L);
+/* Count an unhandled failure that no caller gets. With one, a script that ends by itself has failed. */
+void holt_script_count_failure(struct holt_script *script);
+/* A counted failure has reached a caller after all, such as a task that joins late. */
+void holt_script_uncount_failure(struct holt_script *script);
+uint64_t holt_script_failure_count(const struct holt_script *script);
 
 /* The hooks for failures that do not go to the sink are the table on top of L's stack, which is popped:
  * returned(err, what), as_returned(value), for_caller(err), joined(err, traceback, what) and unsendable(err).

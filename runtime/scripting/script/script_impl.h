@@ -108,6 +108,7 @@ struct holt_script {
   unsigned no_block;              /* above 0: a park mark could not pass the C frames below */
   bool is_running;                /* within holt_script_run_ready or holt_task_run */
   int sink_ref;
+  uint64_t failure_count; /* see holt_script_count_failure */
   struct holt_memory memory;
   struct holt_blocks blocks;  /* of a state of our own */
   struct holt_shapes *shapes; /* the state's */

@@ -72,7 +72,9 @@ static void report_failure(void *owner, const struct holt_delivery *delivery,
   char what[HOLT_SUBJECT_MAX + 128];
   snprintf(what, sizeof what, "handler of '%s' (event '%s' from '%s')", delivery->handler->pattern,
            delivery->event->subject, delivery->event->origin);
-  holt_script_report(end->script, end->co, what, node != NULL ? node->self_ref : LUA_NOREF);
+  bool is_unhandled =
+      holt_script_report(end->script, end->co, what, node != NULL ? node->self_ref : LUA_NOREF);
+  if (is_unhandled) holt_script_count_failure(end->script);
 }
 
 const struct holt_dispatcher_ops holt__dispatcher_ops = {.push = push_call, .ended = report_failure};

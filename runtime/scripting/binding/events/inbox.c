@@ -159,7 +159,10 @@ static void tell_failure(const struct holt_inbox_call *call, lua_State *co, bool
   bool is_awaited = holt_inbox_call_sender(call) != NULL;
   bool is_noted =
       is_awaited && lua_checkstack(co, 2) && holt_lua_call(script, note_failure, &failure, NULL) == 0;
-  if (has_raised && !call->is_canceled) holt_script_report(script, co, call->subscriber->place, LUA_NOREF);
+  if (has_raised && !call->is_canceled) {
+    bool is_unhandled = holt_script_report(script, co, call->subscriber->place, LUA_NOREF);
+    if (is_unhandled && !is_noted) holt_script_count_failure(script);
+  }
   bool may_be_lost = !is_noted || !holt_inbox_call_is_last(call); /* The sender may give up. */
   if (!has_raised && may_be_lost) holt_script_log_failure(script, co, count, NULL);
 }

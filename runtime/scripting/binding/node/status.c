@@ -27,6 +27,16 @@ static int l_stats(lua_State *L) {
   return 1;
 }
 
+/* node_forbidden_emits(node) -> how many of its own events its certificate has forbidden; 0 once it is closed
+ */
+static int l_forbidden_emits(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  struct holt_events_stats stats = {0};
+  if (node->node != NULL) holt_events_stats(holt_node_events(node->node), &stats);
+  lua_pushinteger(L, (lua_Integer)stats.forbidden);
+  return 1;
+}
+
 static void add_slow(void *arg, const char *name, uint64_t lag_ms) {
   lua_State *L = arg;
   lua_createtable(L, 0, 2);
@@ -92,7 +102,10 @@ static int l_subjects(lua_State *L) {
 }
 
 void holt__binding_status(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"node_subjects", l_subjects}, {"node_stats", l_stats}, {"node_slow", l_slow}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"node_subjects", l_subjects},
+                                       {"node_stats", l_stats},
+                                       {"node_forbidden_emits", l_forbidden_emits},
+                                       {"node_slow", l_slow},
+                                       {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
 }

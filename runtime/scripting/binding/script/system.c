@@ -106,6 +106,12 @@ static int l_set_error_sink(lua_State *L) {
   return 0;
 }
 
+/* count_failure(): see holt_script_count_failure */
+static int l_count_failure(lua_State *L) {
+  holt_script_count_failure(holt_script_of(L));
+  return 0;
+}
+
 /* traceback(level, head?) -> text */
 static int l_traceback(lua_State *L) {
   int level = (int)luaL_checkinteger(L, 1);
@@ -409,6 +415,7 @@ void holt_binding_system(lua_State *L) {
                                        {"log_format", l_log_format},
                                        {"mark_err", l_mark_err},
                                        {"set_error_sink", l_set_error_sink},
+                                       {"count_failure", l_count_failure},
                                        {"traceback", l_traceback},
                                        {"set_failure_hooks", l_set_failure_hooks},
                                        {"is_error_code", l_is_error_code},

@@ -1,7 +1,8 @@
 /* task.c - tasks, sleeping and gates for Lua.
  *
  * A task's results stay on the stack of its own coroutine until the handle is collected, so joining copies
- * and several may join. A task that raises while nobody joins it is reported to the error sink. */
+ * and several may join. A task that raises while nobody joins it is reported to the error sink. If
+ * that leaves it unhandled, it counts as a failure of the script until a task joins it. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -129,10 +130,11 @@ struct lua_task {
   bool has_ended;
   bool is_ok;
   bool is_cancel_asked;
-  bool is_quiet;   /* a caller joins it: a failure is not reported */
-  bool is_counted; /* against max_tasks */
-  bool is_public;  /* made by holt.go: a returned error is a failure, too */
-  int count;       /* results on the stack of `task` */
+  bool is_quiet;     /* a caller joins it: a failure is not reported */
+  bool is_counted;   /* against max_tasks */
+  bool is_public;    /* made by holt.go: a returned error is a failure, too */
+  bool is_unhandled; /* its error counts as a failure of the script */
+  int count;         /* results on the stack of `task` */
   char where[80];
 };
 
@@ -148,14 +150,15 @@ static int task_push(lua_State *L, void *arg) {
   return lua_gettop(L) - 2;
 }
 
-static void tell_failure(const struct lua_task *self, lua_State *co) {
+static void tell_failure(struct lua_task *self, lua_State *co) {
   bool is_joined = self->is_quiet || !holt_list_is_empty(&self->joiners);
   if (!self->is_ok && is_joined)
     holt_script_note_joined(self->script, co, self->where);
   else if (!self->is_ok)
-    holt_script_report(self->script, co, self->where, LUA_NOREF);
+    self->is_unhandled = holt_script_report(self->script, co, self->where, LUA_NOREF);
   else if (!is_joined && self->is_public && holt_lua_has_failed(co, self->count))
     holt_script_log_failure(self->script, co, self->count, self->where);
+  if (self->is_unhandled) holt_script_count_failure(self->script);
 }
 
 static void task_ended(void *arg, struct holt_task *task, lua_State *co, bool ok, int count) {
@@ -352,7 +355,11 @@ static void push_failure(lua_State *L, const struct lua_task *self) {
   lua_settop(L, failure);
 }
 
-static int push_outcome(lua_State *L, const struct lua_task *self) {
+static int push_outcome(lua_State *L, struct lua_task *self) {
+  if (self->is_unhandled) {
+    self->is_unhandled = false;
+    holt_script_uncount_failure(self->script);
+  }
   if (!self->is_ok) {
     lua_pushnil(L);
     push_failure(L, self);
