@@ -14,7 +14,7 @@ local verb = {
   name = "eval",
   usage = "holt eval CODE [options]",
   summary = "Run Lua code inside a running node and print the result. The code has all of the node's permissions, and can use `node` and "
-    .. "the script's globals. Both its output and its return values are printed.",
+    .. "the script's globals. Both its output and its return values are printed. Exits with 1 if it returns nil and a string.",
   examples = {
     { "holt eval 'node:leader()' --node n1", "print the value of an expression" },
     { "holt eval 'node:status().stats' --json", "print the value as JSON" },
@@ -55,6 +55,10 @@ local function take(item, values)
     end
     for _, value in ipairs(item.values or {}) do
       term.print(assert(json.encode(value)))
+    end
+    if item.reason then
+      term.say("the code returned an error: %s", item.reason)
+      return 1
     end
     return 0
   end

@@ -2,7 +2,8 @@
 -- events and changes are watched. One session a connection, begun with its first request, ended when the connection is gone.
 -- Requests are { "op": "session", "method": …, … }:
 --
--- - run: `code` begins to run. Its end is an item { type = "done", lines | values, failed }.
+-- - run: `code` begins to run. Its end is an item { type = "done", lines | values, failed, reason }. It has a `reason` if the
+--   code has returned nil and that string.
 -- - next: the items since the last `next`; waits for one.
 -- - cancel: end what runs, also where it holds the loop.
 -- - complete: what may follow `line`.
@@ -230,6 +231,9 @@ local function done(self, code, chunk_name, ok, ...)
   end
   local item = present(self, select("#", ...), ...)
   item.type = "done"
+  if first == nil and type(second) == "string" then
+    item.reason = show.utf8(second)
+  end
   return item
 end
 
