@@ -51,6 +51,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
     end)
 
     it("begins each handler of a burst afresh, whatever the handler before it did", function()
+      test.expect_error("on purpose")
       local a, b = pair()
       local seen, expected = {}, {}
       a.events:on("error", function() end)
@@ -281,6 +282,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
     end)
 
     it("turn a handler that raises into an error event, and live on", function()
+      test.expect_error("this handler is broken")
       local a, b = pair()
       local errors, got = {}, nil
       a.events:on("error", function(err)
@@ -304,6 +306,8 @@ for _, transport in ipairs({ "memory", "tcp" }) do
     end)
 
     it("survive an error handler that raises itself", function()
+      test.expect_error("first")
+      test.expect_error("worse")
       local a, b = pair()
       local calls = 0
       local before = holt.log.level("silent")
@@ -432,6 +436,7 @@ for _, transport in ipairs({ "memory", "tcp" }) do
     end)
 
     it("report an event in a codec they do not know", function()
+      test.expect_error("is in codec 16")
       local a, b = pair({}, { codec = { encode = string.upper, decode = string.lower } })
       local problem
       a.events:on("error", function(err)

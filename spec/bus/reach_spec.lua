@@ -180,6 +180,7 @@ describe("an event that no other node is there for", function()
   end)
 
   it("is no error of a handler that reads the peer's name all the same", function()
+    test.expect_error("attempt to index a nil value")
     local node = make({ name = "n", listen = address() })
     local calls, errors = 0, {}
     node.events:on("dropped", function(peer)

@@ -123,6 +123,7 @@ describe("bad input", function()
     end)
 
     it("a handler that raises becomes an error with file and line", function()
+      nodes.expect_error("no water")
       local a = nodes.start { name = "a", script = SCRIPT .. [[ node:on("bang", function() error("no water") end) ]] }
       local b = nodes.start { name = "b", script = SCRIPT, connect = { a } }
       b:wait_links(1)

@@ -109,6 +109,7 @@ describe("a shared", function()
     end)
 
     it("counts a handler that raises as one that handled it, and makes it an error event", function()
+      test.expect_error("ouch")
       local alerts = node:emitter("alerts")
       local heard
       node.events:on("error", function(err)

@@ -24,6 +24,7 @@ describe("the dashboard", function()
   after_each(webs.close_all)
 
   it("folds the alerts of 120 idle queues behind graver ones, and keeps a fold open", function()
+    test.expect_error("out of stock")
     local node, url = start()
     node:eval([[
       require("holt.jobs.counts").UNATTENDED = 0.1

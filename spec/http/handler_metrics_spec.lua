@@ -50,6 +50,8 @@ describe("the records of handlers", function()
   end)
 
   it("show errors and the names of steps only to a visitor with the right", function()
+    test.expect_error("secret of a service")
+    test.expect_error("secret of a job")
     local node = start([[
       node:serve("bad", function() error("secret of a service") end)
       for _ = 1, 3 do node:call("bad") end
@@ -70,6 +72,7 @@ describe("the records of handlers", function()
   end)
 
   it("hide the error of a queue that shares its record with others #slow", function()
+    test.expect_error("secret")
     local node = start([[
       for i = 1, 65 do node:queue("q" .. i):work(function() error("secret") end) end
       node:queue("q65"):put(1)]])

@@ -35,6 +35,7 @@ describe("a WebSocket", function()
   after_each(webs.close_all)
 
   it("carries texts and bytes both ways, and closes with the right code", function()
+    nodes.expect_error("as asked")
     local web, _, raised = webs.serve()
     web:websocket("/", echo)
     assert.same({ "ä", "", 900000, 4000 }, talk(web, '["ä", "", new Uint8Array(900000)]', 3))

@@ -157,6 +157,9 @@ describe("an HTTP server", function()
   end)
 
   it("tells the node what a handler raised, and the client only that it did", function()
+    nodes.expect_error("the secret")
+    nodes.expect_error("the header 'A'")
+    nodes.expect_error("handler_timeout")
     local web, node, raised = webs.serve()
     local hasty = node:http({ listen = ":0", handler_timeout = 0.05 })
     web:get("/raises", function() error("the secret") end)
@@ -175,6 +178,7 @@ describe("an HTTP server", function()
   end)
 
   it("streams a body, breaks off where that fails, and gives up a client that does not read", function()
+    nodes.expect_error("no more")
     local web, node, raised = webs.serve()
     local hasty = node:http({ listen = ":0", write_timeout = 0.1 })
     local is_closed

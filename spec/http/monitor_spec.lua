@@ -125,6 +125,7 @@ describe("the dashboard", function()
   after_each(webs.close_all)
 
   it("shows a cluster, users' text as text, and the death of the leader; on a phone and in the dark too #browser", function()
+    nodes.expect_error("<img src=x")
     local list = {}
     for i = 1, 3 do
       list[i] = start("n" .. i, [[
@@ -282,6 +283,7 @@ describe("holt why #slow", function()
   end
 
   it("tells the life of an event on all nodes, and names those that keep no steps", function()
+    nodes.expect_error(": no$")
     local a = nodes.start({ name = "a", flags = { "--trace" }, script = 'node = require("holt").node { codec = "raw" }' })
     local b = nodes.start({ name = "b", flags = { "--trace" }, connect = { a } })
     local c = start("c", [[local holt = require("holt") node = holt.node {}

@@ -47,6 +47,7 @@ describe("the runs on the dashboard", function()
   after_each(webs.close_all)
 
   it("open as timelines at a client, with waits, children, undos and errors; users' text stays text", function()
+    test.expect_error("<img src=x")
     local m = start("m", {})
     local c = start("c", { client = true, connect = m })
     m:eval(([[

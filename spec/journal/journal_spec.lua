@@ -199,6 +199,7 @@ describe("a journal", function()
     end)
 
     it("again when it raised, with a cursor; each time is an error event", function()
+      nodes.expect_error("not yet")
       local a = start()
       a:eval([[
         problems = {}
@@ -215,6 +216,7 @@ describe("a journal", function()
     end)
 
     it("and left behind after its retries, which is told; without a cursor at once", function()
+      nodes.expect_error("never")
       local a = start()
       a:eval([[
         log.events:on("error", function() errors = (errors or 0) + 1 end)

@@ -1,5 +1,6 @@
 -- What goes wrong beside the code of a spec: in its tasks and handlers, and in its nodes. Each describe runs one file of specs.
 local core = require "holt.core"
+local tables = require "holt.util.tables"
 local test = require "holt.test"
 local waiting = require "holt.test.waiting"
 
@@ -135,6 +136,7 @@ local INCIDENTS = {
   crash = 'local ada = start() ada:eval("crash()") ' .. AWAIT_END .. "test.settle()",
   restarted = 'local ada = start() ada:eval("crash()") ' .. AWAIT_END .. "ada:restart()",
 }
+local SERVICE = 'local node = holt.node {} node:serve("a", function() error "a fake" end) assert.is_nil((node:call("a")))'
 local SHOWN = {
   own = "my own",
   node = "2 times: node ada: the task at node.lua:5 raised an error: node.lua:5: a blunder",
@@ -144,8 +146,25 @@ local SHOWN = {
 }
 
 describe("other errors and crashes", function()
-  it("are printed beside a spec that passes #slow", function()
-    local results, printed, code = run(INCIDENTS, { env = { HOLT_TEST_PEDANTIC = false } })
+  it("fail a spec, unless a service of its own process has raised them", function()
+    local specs = tables.merged(INCIDENTS, {
+      service = SERVICE,
+      both = SERVICE .. " " .. INCIDENTS.own,
+      remote = [[start():eval("node:serve('a', function() error 'a real one' end) node:call('a')")]],
+    })
+    local results, printed, code = run(specs, { env = { HOLT_TEST_PEDANTIC = false } })
+    assert.equal(1, code)
+    for name, pattern in pairs(SHOWN) do
+      assert.matches("^not ok.*test%.expect_error.*" .. pattern, results[name])
+    end
+    assert.equal("ok", results.service)
+    assert.matches("a fake", printed)
+    assert.matches("^not ok.*my own", results.both)
+    assert.matches("^not ok.*node ada: .*a real one", results.remote)
+  end)
+
+  it("are printed beside a spec that passes after test.pedantic(false) #slow", function()
+    local results, printed, code = run(tables.merged(INCIDENTS, { "test.pedantic(false)" }), { "--pedantic" })
     assert.equal(0, code)
     for name, pattern in pairs(SHOWN) do
       assert.equal("ok", results[name])
@@ -153,21 +172,19 @@ describe("other errors and crashes", function()
     end
   end)
 
-  it("fail it with --pedantic", function()
-    local results, _, code = run(INCIDENTS, { "--pedantic" })
+  it("of its own service fail a spec with --pedantic", function()
+    local results, _, code = run({ service = SERVICE }, { "--pedantic" })
     assert.equal(1, code)
-    for name, pattern in pairs(SHOWN) do
-      assert.matches("^not ok.*" .. pattern, results[name])
-    end
+    assert.matches("^not ok.*a fake", results.service)
   end)
 
-  it("fail it only within the reach of test.pedantic", function()
+  it("count by the mode of the innermost test.pedantic", function()
     local results = run({
       ([[describe("a", function() test.pedantic()
         it("inherits", function() %s end)
         it("leaves", function() test.pedantic(false) %s end)
-      end)]]):format(INCIDENTS.own, INCIDENTS.own),
-      outside = INCIDENTS.own,
+      end)]]):format(SERVICE, INCIDENTS.own),
+      outside = SERVICE,
     }, { env = { HOLT_TEST_PEDANTIC = false } })
     assert.matches("^not ok", results["a inherits"])
     assert.same({ "ok", "ok" }, { results["a leaves"], results.outside })
@@ -233,10 +250,10 @@ describe("a project of holt new", function()
 
   it("runs under plain busted, and a new file of specs is pedantic #slow", function()
     assert.equal(0, (test.holt("new", test.folder()):wait()))
-    test.write("spec/more_spec.lua", ('local holt = require "holt" it("raises", function() %s end)'):format(INCIDENTS.own))
+    test.write("spec/more_spec.lua", ('local holt = require "holt" it("raises", function() %s end)'):format(SERVICE))
     local code, output = busted((core.real_path(package.searchpath("holt.core", package.cpath)):gsub("holt/core%.so$", "?.so;;")))
     assert.equal(1, code)
-    assert.matches("1 success / 1 failure / 0 errors.*my own", output)
+    assert.matches("1 success / 1 failure / 0 errors.*a fake", output)
   end)
 
   it("says in one line what to set if busted cannot load holt", function()

@@ -238,6 +238,7 @@ describe("an MQTT client", function()
   end)
 
   it("reports a handler that raises, and goes on", function()
+    test.expect_error("planted")
     local node <close> = holt.node {}
     local client <close>, got = holt.mqtt(broker.url), {}
     node.events:on("error", function(err) got[#got + 1] = err.message:match("planted") end)
@@ -248,6 +249,7 @@ describe("an MQTT client", function()
   end)
 
   it("runs a handler again whose failure will pass, and names the topic of any other", function()
+    test.expect_error("raised")
     local node <close> = holt.node {}
     local client <close>, got = holt.mqtt(broker.url), {}
     local failures = { "no_quorum", "unknown", false, "invalid" }

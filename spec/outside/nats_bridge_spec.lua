@@ -48,6 +48,8 @@ describe("a bridge to NATS", function()
   end)
 
   it("carries requests both ways, with their errors", function()
+    test.expect_error("'tax' answered with an error")
+    test.expect_error("no subscriber serves 'void'")
     local server = nats.start()
     local a = start(server, "a", [[node:bridge(nats, { import_requests = { ["shop.*"] = "*" }, export_requests = { "tax", "void" } })]])
     local b = start(server, "b", [[

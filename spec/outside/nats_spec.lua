@@ -125,6 +125,7 @@ describe("a NATS client", function()
   end)
 
   it("asks and answers: a reply, an error, no responder, no reply", function()
+    test.expect_error("planted")
     local server = nats.start()
     local client, told = connect(server.url)
     local witness = server:witness():subscribe("ask")

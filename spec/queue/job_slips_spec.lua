@@ -81,6 +81,8 @@ describe("a script", function()
   end)
 
   it("learns that a job is finished though its worker failed after the acknowledgement", function()
+    test.expect_error("it did not end within")
+    test.expect_error("oops")
     for name, case in pairs({
       returns = { "why", function(job) job:ack() return nil, "why" end },
       raises = { "oops", function(job) node:txn(function(t) t:ack(job) end) error("oops") end },

@@ -58,6 +58,7 @@ describe("jobs of a queue", function()
     end)
 
     it("come again after their back-off when a worker fails, then lie among the dead letters, from where they return", function()
+      test.expect_error("it broke")
       local queue = node:queue("mail", { attempts = 3, backoff = { min = 0.01, max = 0.02 } })
       local tries = {}
       local workers = queue:work({ workers = 2 }, function(body, job)
@@ -106,6 +107,7 @@ describe("jobs of a queue", function()
       end
 
       it("are told in the log with the traceback, once for all attempts", function()
+        test.expect_error("attempt to index a nil value")
         do_all(function(job)
           return job.x.y
         end)
@@ -114,6 +116,7 @@ describe("jobs of a queue", function()
       end)
 
       it("are `error` events of the node, which has each", function()
+        test.expect_error("attempt to index a nil value")
         local heard = {}
         node.events:on("error", function(err)
           heard[#heard + 1] = err

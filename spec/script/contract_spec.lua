@@ -131,6 +131,7 @@ local LINES = {
   {
     "has a raised error seen",
     function(cell, kind)
+      test.expect_error("raised in " .. cell.id, { optional = true }) -- It is checked below.
       cell:listen("raises")
       local err = cell:send("ask")
       if kind.caller then

@@ -137,6 +137,7 @@ describe("a newcomer is told what to do about", function()
   end)
 
   it("a mistyped method in a handler, in the log and in the event", function()
+    nodes.expect_error("attempt to call a nil value")
     local script = 'local node = holt.node {} %s holt.after(0, function() node:emitt("x") end)'
     local _, said = table.unpack(run(script:format("")))
     assert.matches("raised an error: s.lua:2: attempt to call a nil value (method 'emitt'); did you mean node:emit?\n", said, 1, true)

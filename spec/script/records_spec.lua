@@ -81,6 +81,7 @@ describe("the kinds of handlers", function()
   for _, resource in ipairs(lists.keys(HANDLERS)) do
     for kind, code in pairs(HANDLERS[resource]) do
       it(("count calls and errors: %s of %s%s"):format(kind, resource, SERVERS[resource] and " #server" or ""), function()
+        test.expect_error("a bug")
         local url = ""
         if SERVERS[resource] then
           local servers = require("spec.helper." .. SERVERS[resource])
@@ -231,6 +232,7 @@ describe("a log line of a handler #slow", function()
   end)
 
   it("keeps the script's colours, and none from an error or a job's id", function()
+    test.expect_error("8mbody")
     local node = start [[
       node:queue("q"):work(function(body)
         holt.log.warn("\27[31mred\27[0m")

@@ -128,6 +128,7 @@ describe("a stop", function()
   end)
 
   it("lets work end, then runs the hooks newest first, then gives locks back", function()
+    nodes.expect_error("no water")
     local a = start([[
       lock = assert(node:lock("only"))
       lock:on("lost", function() print "lock lost" end)
@@ -418,6 +419,7 @@ end)
 
 describe("a worker", function()
   it("that outlasts the option timeout is canceled, and its attempt counts", function()
+    nodes.expect_error("it did not end within")
     local a = start([[
       node.events:on("error", function() end)
       local queue = node:queue("q", { attempts = 2, backoff = 0.01, timeout = 600 })

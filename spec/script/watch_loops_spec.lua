@@ -128,6 +128,7 @@ end
 
 describe("a watch that an error has ended #slow", function()
   it("is named by the status and an alert until a reload", function()
+    test.expect_error("bad argument #1 to 'sleep'")
     local node = test.start { name = "a", flags = { "--data", test.folder() }, file = test.write("main.lua", SCRIPT:format(PLAIN)) }
     local list = "require('holt.script.records').list(node)"
     node:wait_for("#" .. list .. " == 3")

@@ -113,6 +113,7 @@ describe("a port with tokens", function()
   local url
 
   local function start(environment)
+    test.expect_error("error of a handler")
     local path = test.write("tokens", line("admin", "") .. line("mailer", "allow write mail") .. line("intern", "deny read pay"))
     url = "http://127.0.0.1:" .. test.free_port()
     local node = test.start { name = "m", env = environment, flags = { "--http", url:match("//(.*)"), "--api-tokens", path }, script = [[

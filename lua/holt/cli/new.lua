@@ -91,7 +91,7 @@ end
 local function busted_settings(folder)
   for _, file in ipairs(templates.busted) do
     if exists(folder .. "/" .. file.path) then
-      term.note("%s/%s already exists, and was not changed; to make specs fail on unhandled errors in nodes, call test.pedantic() in them",
+      term.note("%s/%s already exists, and was not changed; to make specs wait for the start of scripts, call test.pedantic() in them",
         folder, file.path)
       return {}
     end

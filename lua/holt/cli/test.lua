@@ -37,7 +37,7 @@ local verb = {
   },
   flags = {
     { "strict", help = "run every simulation seed twice, and fail if the runs differ" },
-    { "pedantic", help = "fail a spec if a node crashes unexpectedly or has an unhandled error" },
+    { "pedantic", help = "wait for the top level of scripts, refuse unknown node names, and fail if a spec's own service raises" },
     { "coverage", help = "report line coverage of the project's scripts and modules, and write it to lcov.info" },
     { "coverage-file", value = "FILE", help = "like --coverage, but write the LCOV report to FILE" },
     table.unpack(PASSED),

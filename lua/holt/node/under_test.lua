@@ -103,10 +103,15 @@ function M.handler_of(report)
   return (report.what:gsub("^the ", ""):gsub("^an? ", ""))
 end
 
+---@param report holt.Report
+---@return boolean
+function M.is_of_service(report)
+  return report.what:find("handler of requests", 1, true) ~= nil
+end
+
 -- A service refuses a request by an error that has no place in a script, and is not one of holt's own.
 local function is_refusal(report, text)
-  local is_of_service = report.what:find("handler of requests", 1, true)
-  return is_of_service and not errors.is_own(report.value) and not text:find("^[^\n]-:%d+: ")
+  return M.is_of_service(report) and not errors.is_own(report.value) and not text:find("^[^\n]-:%d+: ")
 end
 
 ---The text for an error that a spec has to know of; nil if a joining task or a service's caller has got it to handle.

@@ -2,7 +2,8 @@
 --- unhandled errors in its nodes, and exits of nodes that it has not asked for.
 --
 -- - A failed matcher fails the spec.
--- - Any other incident is dropped if the spec expects it. Otherwise it is printed, or in pedantic mode it fails the spec.
+-- - Any other incident is dropped if the spec expects it. Otherwise it fails the spec; after `test.pedantic(false)` it is only printed.
+-- - A service in the spec's own process may be a fake that raises on purpose. Its error fails only a pedantic spec.
 -- - Nodes append their errors to a file in the spec's folder (holt.node.under_test), which outlasts a kill.
 -- @module holt.test.incidents
 local arguments = require("holt.util.arguments")
@@ -27,6 +28,7 @@ M.FAULTS = lists.set({ "timeout", "no_quorum", "unknown", "no_responder", "unrea
 ---@field text string
 ---@field node? string Absent in the spec's own process.
 ---@field is_matcher? boolean
+---@field is_of_own_service? boolean
 
 ---@class holt.test.Expectation
 ---@field pattern string
@@ -72,14 +74,19 @@ function M.pedantic(is_on)
   scopes[#scopes].is_pedantic = is_on ~= false
 end
 
----@return boolean
-function M.is_pedantic()
+---@return "pedantic"|"default"|"lenient"
+local function mode()
   for i = #scopes, 1, -1 do
     if scopes[i].is_pedantic ~= nil then
-      return scopes[i].is_pedantic
+      return scopes[i].is_pedantic and "pedantic" or "lenient"
     end
   end
-  return os.getenv("HOLT_TEST_PEDANTIC") == "1"
+  return os.getenv("HOLT_TEST_PEDANTIC") == "1" and "pedantic" or "default"
+end
+
+---@return boolean
+function M.is_pedantic()
+  return mode() == "pedantic"
 end
 
 ---@param pattern string
@@ -127,7 +134,7 @@ local function observe(report)
   end
   local text = under_test.unhandled(report)
   if text and not (is_tearing_down and M.FAULTS[text:match("%[([%l_]+)%]")]) then
-    M.note({ text = text })
+    M.note({ text = text, is_of_own_service = under_test.is_of_service(report) })
   end
 end
 
@@ -237,6 +244,15 @@ local function describe(incidents)
   return table.concat(lines)
 end
 
+---@param incident holt.test.Incident One that is no failed matcher.
+---@return boolean
+local function fails_spec(incident)
+  if incident.is_of_own_service then
+    return mode() == "pedantic"
+  end
+  return mode() ~= "lenient"
+end
+
 ---Forget the incidents so far, and tell those that the spec does not expect.
 ---@return string|nil text
 ---@return boolean is_failure
@@ -248,7 +264,7 @@ function M.take()
   if failures[1] then
     return "failures outside the spec's own code:" .. describe(lists.joined(failures, others)), true
   elseif others[1] then
-    return "errors that the spec does not expect (see test.expect_error):" .. describe(others), M.is_pedantic()
+    return "errors that the spec does not expect (see test.expect_error):" .. describe(others), lists.any(others, fails_spec)
   end
   return nil, false
 end

@@ -340,20 +340,34 @@ function Program:resume()
   self.is_paused = false
 end
 
----Wait until it has printed something.
+---The options of `wait_output`, also in a simulation.
+---@param what string The method.
+---@param given? number|{ timeout?: number, since_restart?: boolean }
+---@return number|nil timeout
+---@return boolean since_restart
+function M.output_options(what, given)
+  if type(given) ~= "table" then
+    return given, true
+  end
+  local opts = options.check(what, given, { timeout = { "seconds" }, since_restart = { "boolean" } })
+  return opts.timeout, opts.since_restart ~= false
+end
+
+M.PRINTED_EARLIER = "a process before the restart has printed it, and since_restart = false reads that output too"
+
+---Wait until its present process has printed something.
 ---@param pattern string A Lua pattern.
----@param opts? number|{ timeout?: number, since_restart?: boolean } since_restart: only what the present process has printed.
+---@param opts? number|{ timeout?: number, since_restart?: boolean } With `since_restart = false`, earlier processes count too.
 ---@return string match Or the first capture.
 function Program:wait_output(pattern, opts)
-  local skipped = 0
-  if type(opts) == "table" then
-    opts = options.check("program:wait_output", opts, { timeout = { "seconds" }, since_restart = { "boolean" } })
-    skipped = opts.since_restart and self.earlier_lines or 0
-    opts = opts.timeout
-  end
-  local timeout = arguments.unwrap_timeout("program:wait_output", opts)
+  local timeout, since_restart = M.output_options("program:wait_output", opts)
+  local skipped = since_restart and self.earlier_lines or 0
   local function search()
     return table.concat(lists.pluck(self.lines, "text"), "\n", skipped + 1):match(pattern)
+  end
+  local function hint()
+    local is_earlier = skipped > 0 and self:output():match(pattern)
+    return is_earlier and "; " .. M.PRINTED_EARLIER or ""
   end
   return waiting.until_true(function()
     local found = search()
@@ -361,12 +375,12 @@ function Program:wait_output(pattern, opts)
       M.reap(self)
       found = search()
       if not found then
-        waiting.fail(("%s %s and never printed %q"):format(self.name, self:describe_end(), pattern))
+        waiting.fail(("%s %s and never printed %q%s"):format(self.name, self:describe_end(), pattern, hint()))
       end
     end
     return found
   end, timeout, function()
-    return ("%s: waited %s for the output %q"):format(self.name, waiting.seconds(timeout), pattern)
+    return ("%s: waited %s for the output %q%s"):format(self.name, waiting.seconds(timeout), pattern, hint())
   end)
 end
 

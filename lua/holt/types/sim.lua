@@ -144,10 +144,10 @@ function Scenario:eventually(name, predicate, options) end
 ---@return any
 function Scenario:wait_until(name, predicate, options) end
 
----Wait until the output of the node matches, and return the match.
+---Wait until the output of the node matches, and return the match. It reads from the last `s:restart` or `s:replace` of that node on.
 ---@param node string|integer
 ---@param pattern string
----@param options? holt.Timeout Default timeout: 120.
+---@param options? number|{ timeout?: number, since_restart?: boolean } Default timeout: 120. `since_restart = false`: read all output.
 ---@return string
 function Scenario:wait_output(node, pattern, options) end
 

@@ -30,12 +30,13 @@ function test.start(options) end
 ---@param options? holt.Timeout Default timeout: 10.
 function test.settle(options) end
 
----Switch pedantic mode on or off: there an unhandled error or a crash of a node fails the spec, unless it is expected.
+---Switch pedantic mode on. There a service in the spec's process must not raise, `test.up` and `restart` wait for the top level of each
+---script, and `cut` refuses unknown names. With `false`, unexpected errors and crashes are only printed, and fail no spec.
 ---This holds to the end of the spec, `describe` or file that calls it; in a helper of busted, for all files.
 ---@param is_on? boolean Default true.
 function test.pedantic(is_on) end
 
----Expect an unhandled error or a crash of a node: it is not printed, and fails neither a pedantic spec nor a simulation.
+---Expect an unhandled error or a crash of a node: it is not printed, and fails neither a spec nor a simulation.
 ---The spec fails if none has matched by its end. In a `describe`, this holds for all of its specs together.
 ---@param pattern string A Lua pattern for the text of the error. That of a crash has "exit code N" and the last lines of stderr.
 ---@param options? { node?: string, optional?: boolean } `node`: only in the process of this node. `optional`: it need not happen.
@@ -200,9 +201,9 @@ function Program:pause() end
 ---Resume a frozen process.
 function Program:resume() end
 
----Wait until it has printed something.
+---Wait until its present process has printed something.
 ---@param pattern string A Lua pattern.
----@param options? number|{ timeout?: number, since_restart?: boolean } `since_restart`: read only the output of the present process.
+---@param options? number|{ timeout?: number, since_restart?: boolean } `since_restart = false`: also read the output of earlier processes.
 ---@return string match The match, or its first capture.
 function Program:wait_output(pattern, options) end
 
@@ -348,9 +349,9 @@ function Group:wait_for(condition, options) end
 ---@return table<string, any> values The values by name.
 function Group:wait_eval(f, ...) end
 
----Wait until each node has printed something.
+---Wait until the present process of each node has printed something.
 ---@param pattern string A Lua pattern.
----@param options? number|{ timeout?: number, since_restart?: boolean } `since_restart`: read only the output of the present processes.
+---@param options? number|{ timeout?: number, since_restart?: boolean } `since_restart = false`: also read the output of earlier processes.
 ---@return table<string, string> matches The matches by name.
 function Group:wait_output(pattern, options) end
 

@@ -15,6 +15,7 @@ local lists = require("holt.util.lists")
 local operator = require("holt.test.sim.changes.operator")
 local options = require("holt.util.options")
 local parcel = require("holt.test.sim.parcel")
+local program = require("holt.test.program")
 local revisions = require("holt.test.sim.revisions")
 local runs = require("holt.test.sim.run")
 local settings = require("holt.test.sim.settings")
@@ -230,14 +231,22 @@ function methods.wait_until(run, name, predicate, within)
   return check.value
 end
 
-function methods.wait_output(run, name, pattern, within)
-  local searched
+function methods.wait_output(run, name, pattern, given)
+  local timeout, since_restart = program.output_options("s:wait_output", given)
+  local skipped = since_restart and node_of(run, name).earlier_bytes or 0
+  local searched, hint
   return methods.wait_until(run, ("%s prints %s"):format(name, pattern), function()
     local text = methods.output(run, name)
-    local found = text ~= searched and text:match(pattern)
+    if text == searched then
+      return nil, hint
+    end
     searched = text
-    return found
-  end, arguments.unwrap_timeout("s:wait_output", within))
+    local found = text:sub(skipped + 1):match(pattern)
+    if not found and skipped > 0 and text:match(pattern) then
+      hint = program.PRINTED_EARLIER
+    end
+    return found, hint
+  end, timeout)
 end
 
 function methods.ready(run, given)
@@ -409,6 +418,12 @@ local function take_over(run, name)
   return node
 end
 
+-- The scenario knows of this restart, so `s:wait_output` skips the output so far. It cannot know of a random fault's.
+local function start_again(run, node)
+  node.earlier_bytes = #methods.output(run, node.name)
+  faults.restart(run, node)
+end
+
 function methods.crash(run, name)
   faults.crash(run, take_over(run, name))
 end
@@ -424,7 +439,7 @@ function methods.restart(run, name, given)
   node.args = given.args or node.args
   faults.stop(run, node, false, limit_of(given.timeout))
   if node.state == "down" then
-    faults.restart(run, node)
+    start_again(run, node)
   end
 end
 
@@ -534,7 +549,7 @@ end
 function methods.replace(run, name)
   local node = take_over(run, name)
   faults.wipe(run, node)
-  faults.restart(run, node)
+  start_again(run, node)
 end
 
 function methods.add(run, what)

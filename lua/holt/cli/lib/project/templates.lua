@@ -54,7 +54,7 @@ if not pcall(require, "holt.core") then
   os.exit(2)
 end
 
--- An unhandled error or a crash of a node fails the spec, unless it says test.expect_error.
+-- Specs wait until the script of each node has started, and may name only nodes that exist.
 require("holt.test").pedantic()
 ]]
 
