@@ -52,6 +52,7 @@ function test.trace() end
 ---@param options holt.SimOptions
 ---@param f fun(s: holt.Scenario)
 ---@return holt.SimReport? report Within an `it`, where it runs at once.
+---@overload fun(name: string, f: fun(s: holt.Scenario), options: holt.SimOptions): holt.SimReport?
 function test.sim(name, options, f) end
 
 ---The same scenario once, on real processes.
@@ -59,6 +60,7 @@ function test.sim(name, options, f) end
 ---@param options holt.SimOptions
 ---@param f fun(s: holt.Scenario)
 ---@return holt.SimReport? report Within an `it`, where it runs at once.
+---@overload fun(name: string, f: fun(s: holt.Scenario), options: holt.SimOptions): holt.SimReport?
 function test.real(name, options, f) end
 
 ---Make a group of some nodes.
