@@ -1,4 +1,4 @@
--- A lock held past its lease: a node that stood still writes after the next holder.
+-- A lock held past its lease: a node that stood still, and is not canceled, writes after the next holder.
 local holt = require "holt"
 
 local is_fixed = ... == "fixed"
@@ -10,7 +10,7 @@ ledger:on("update", function(_, old, new)
 end)
 
 holt.every(0.2, function()
-  local lock <close> = node:lock("ledger", { wait = 5, ttl = 1, try = true })
+  local lock <close> = node:lock("ledger", { wait = 5, ttl = 1, cancel = false, try = true })
   if lock then
     holt.sleep(0.3)
     ledger:set("writer", lock.fence, { fence = is_fixed and lock.fence or nil })

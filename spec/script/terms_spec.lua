@@ -13,12 +13,17 @@ local PRELUDE = [[
   function on_close(f) return setmetatable({}, { __close = f }) end
 ]]
 
-local function simulate(nodes, script, f)
+-- `f` also gets a fake server for each URL.
+local function simulate(nodes, script, f, urls)
   local path = test.write("terms.lua", PRELUDE:format(nodes) .. script)
   test.sim("terms", { script = path, nodes = nodes, seeds = 1, errors = "ignore" }, function(s)
+    local servers = {}
+    for i, url in ipairs(urls or {}) do
+      servers[i] = s:stand_in(url)
+    end
     s:ready()
     s:run(1)
-    f(s)
+    f(s, table.unpack(servers))
   end)
 end
 
@@ -117,6 +122,30 @@ for term, steps in pairs(TERMS) do
       end)
     end)
 
+    it("ends its subscriptions at brokers and a database, and its bridge", function()
+      simulate(1, "node:on('sensors.*', counter('bridge'), { own = true })", function(s, nats, mqtt, db)
+        local function observe()
+          s:eval("n1", "counts = {}")
+          nats:publish("news", "1")
+          mqtt:publish("news", "1")
+          mqtt:publish("sensors/a", "1")
+          db:notify("news", "1")
+          s:run(1)
+          return s:eval("n1", "counts")
+        end
+        begin(s, [[
+          clients = { holt.nats "nats://broker", holt.mqtt "mqtt://broker", holt.postgres "postgres://db/shop" }
+          assert(clients[1]:subscribe("news", counter("nats")))
+          assert(clients[2]:subscribe("news", counter("mqtt")))
+          assert(clients[3]:listen("news", counter("postgres")))
+          assert(node:bridge(clients[2], { import = "sensors/+" }))
+          collectgarbage()]])
+        assert.same({ nats = 1, mqtt = 1, postgres = 1, bridge = 1 }, observe())
+        finish(s)
+        assert.same({}, observe())
+      end, { "nats://broker", "mqtt://broker", "postgres://db" })
+    end)
+
     it("lets node:off find its handler", function()
       simulate(1, "f = counter('event')", function(s)
         begin(s, "node:on('ping', f, { own = true })")
@@ -144,8 +173,12 @@ for term, steps in pairs(TERMS) do
 end
 
 describe("the function of on_leader", function()
-  it("leaves no timer at the former leader", function()
-    simulate(3, "node:on_leader(function() holt.every(0.5, counter('tick')) end)", function(s)
+  it("leaves no timer at the former leader, whose listeners hear of the end of their term", function()
+    simulate(3, [[
+      node:on_leader(function()
+        holt.every(0.5, counter("tick"))
+        node.events:on("follower", function() has_heard = true end)
+      end)]], function(s)
       local former = s:eval("n1", "node:leader()")
       local successor = former == "n1" and "n2" or "n1"
       s:eval(former, ("assert(node:transfer(%q))"):format(successor))
@@ -153,6 +186,7 @@ describe("the function of on_leader", function()
       s:each("counts = {}")
       s:run(2)
       assert.same({ {}, { tick = 4 } }, { s:eval(former, "counts"), (s:eval(successor, "counts")) })
+      assert.is_true(s:eval(former, "has_heard"))
     end)
   end)
 

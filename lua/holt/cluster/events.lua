@@ -65,11 +65,16 @@ M.tells = {}
 
 function M.tells.state(node, _, told)
   local new, old = told.name, told.address
-  offices.update(node, new == "leader")
+  if new == "leader" then
+    offices.update(node, true)
+  end
   if new == "follower" or new == "candidate" or new == "leader" then
     node.events:fire(new)
   end
   node.events:fire("state_changed", new, old)
+  if new ~= "leader" then -- This comes last, so that the listeners of a term hear of its end.
+    offices.update(node, false)
+  end
 end
 
 -- Write a line to the log; `format` gets the name of the cluster, then the further arguments.

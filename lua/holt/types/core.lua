@@ -21,8 +21,9 @@ function core.sleep(seconds) end
 ---@param period number
 ---@param limit number
 ---@param gate? holt.Gate
+---@param goes_first? boolean When the gate opens, the caller is the next task to run.
 ---@return boolean is_woken The gate has ended the round.
-function core.doze(period, limit, gate) end
+function core.doze(period, limit, gate, goes_first) end
 
 ---For how long a simulation has been at rest: in a long wait of its spec, without faults, and with no timers but those of `doze`.
 ---@return number seconds 0 outside of a simulation.
