@@ -365,6 +365,39 @@ describe("the runs of a schedule at several nodes", function()
     assert_in_turn(runs_of(s), 2, 0.5)
   end)
 
+  for how, options in pairs({ [""] = { interval = 1 }, [", with leader = true"] = { interval = 1, leader = true } }) do
+    for _, seconds in ipairs({ 8, 20, 45 }) do
+      local title = ("do not overlap after %d s without a quorum%s%s"):format(seconds, how, seconds == 20 and "" or " #slow")
+      story(title, { "n1", "n2", "n3" }, options, 600, function(s)
+        s:run(5)
+        s:cut("n1")
+        s:cut("n2")
+        s:run(seconds)
+        s:heal()
+        s:run(15)
+        assert.equal(1, #runs_of(s))
+      end)
+    end
+  end
+
+  story("do not overlap a client's run after a loss of the quorum #slow", { "c1" }, { interval = 1 }, 600, function(s)
+    s:eval("n1", "plan({ id = 'sweep', interval = 1 }, 600)")
+    s:run(5)
+    s:cut("n1")
+    s:cut("n2")
+    s:run(20)
+    s:heal()
+    s:run(15)
+    assert.equal(1, #runs_of(s))
+  end)
+
+  story("overlap with a warning if the node of a run is cut off", { "n1", "n2" }, { interval = 1 }, 600, function(s, first)
+    s:cut(first)
+    s:run(15)
+    local warning = "a run starts although the run that was due at [^\n]* its node '(%w+)' has sent no heartbeat"
+    assert.same({ first }, lists.matches(s:output(runs_of(s)[2].node), warning))
+  end)
+
   story("go on at another node with a due time that a long run has delayed #slow", NAMES, { interval = 200 }, 290, function(s, first)
     s:eval(first, "schedule:close()")
     s:run(310)

@@ -6,6 +6,8 @@
 -- - No due time is claimed while the mark of another run is *alive*: until ALIVE seconds after that run's next due time, or after its
 --   last heartbeat, by the cluster's time. A run sends heartbeats only once its next due time has passed, so others cost no write.
 --   The clocks may have been set back, so a mark that stays unchanged delays a node for ALIVE seconds at most.
+-- - No heartbeat arrives while the cluster has no quorum. So all marks are alive for RECONNECT seconds after a node has reached the
+--   cluster, at first or after an outage. A node that claims a due time beside a mark that is not alive logs a warning.
 -- - A long run also renews its mark, at doubling intervals. Heartbeats do not count as renewals, or they would delay the warning.
 -- - A mark is *lost* if its renewal is overdue, or if it is of an earlier boot of this node. The node that removes it logs the warning.
 --   For that no time of day is compared: each node measures for how long it has seen no renewal, while it could read the map.
@@ -22,12 +24,16 @@ local M = {}
 
 local ALIVE = 10 -- seconds
 local BEAT = 3 -- seconds between two heartbeats
+local RECONNECT = 5 -- seconds; with an election before it, a leader's crash still delays a schedule by less than ALIVE
 local RENEWAL_MIN, RENEWAL_MAX = 30, 3600 -- seconds
 local GRACE = 60 -- seconds by which a renewal may be late
 local AGAIN = 0.5 -- seconds after a failure
 local MARKS_MAX = 1000 -- Beyond that the oldest mark counts as lost.
+local UTC = "!%Y-%m-%d %H:%M:%S UTC"
 local WARNING = "%s: schedule '%s': the run that was due at %s may not have finished, because its node '%s' has stopped or lost contact; "
   .. "it is not repeated, so check its work. The option retry = true would repeat such a run"
+local OVERLAP = "%s: schedule '%s': a run starts although the run that was due at %s may still be in progress, because its node '%s' "
+  .. "has sent no heartbeat in time"
 
 ---@class holt.RunMark
 ---@field due integer
@@ -42,6 +48,8 @@ local WARNING = "%s: schedule '%s': the run that was due at %s may not have fini
 ---@field id string
 ---@field next_due fun(due: integer): number The due time that follows this one.
 ---@field last_run? integer The due time of this schedule's latest run.
+---@field reached_at? number Since when the reads of the entry have been prompt, by `core.now`. Nil during an outage.
+---@field overlapped table<integer, true> The due times of the marks beside which the last run of this schedule has started.
 ---@field unchanged_since table<string, number> When each mark has first delayed a claim, by its due time and heartbeat.
 ---@field waits table<string, { ends_at: number, is_grace?: true }> For the renewal of each mark, by its due time and renewals.
 ---@field kept table<integer, true> The due times of the marks that this schedule has yet to remove.
@@ -104,27 +112,60 @@ function Marks:new_mark(due)
   return { due = due, node = node.name, boot = node.boot, renewals = 0, beat = math.floor(clock.now(node)) }
 end
 
----For how long the marks of other runs stay alive without a further heartbeat. Call it only when a due time waits for its claim.
+---The marks of the runs that may be in progress elsewhere.
 ---Another schedule of this node counts like another node: it may have been closed during its run.
+---@param found holt.Claims
+---@return holt.RunMark[]
+function Marks:of_others(found)
+  local node = self.map.node
+  return lists.filter(marks_of(found), function(mark)
+    local is_own = mark.node == node.name and mark.due == self.last_run
+    return not is_own and not is_of_former_boot(mark, node)
+  end)
+end
+
+---A read of the entry has ended. One that has failed, or has waited for long, shows an outage.
+---@param began number By `core.now`.
+---@param is_done boolean
+function Marks:note_read(began, is_done)
+  if not is_done then
+    self.reached_at = nil
+  elseif not self.reached_at or core.now() - began > BEAT then
+    self.reached_at = core.now()
+  end
+end
+
+---For how long the marks of other runs stay alive without a further heartbeat. Call it only when a due time waits for its claim.
 ---@param found holt.Claims
 ---@return number seconds 0: the due time may be claimed.
 function Marks:alive_for(found)
   local node = self.map.node
   local unchanged_since = {}
   local longest = 0
-  for _, mark in ipairs(marks_of(found)) do
-    local is_own = mark.node == node.name and mark.due == self.last_run
-    if not is_own and not is_of_former_boot(mark, node) then
-      local beat = math.type(mark.beat) == "integer" and mark.beat or mark.due
-      local key = mark.due .. ":" .. beat
-      unchanged_since[key] = self.unchanged_since[key] or core.now()
-      local silence = clock.now(node) - math.max(self.next_due(mark.due), beat)
-      local unchanged_for = core.now() - unchanged_since[key]
-      longest = math.max(longest, ALIVE - math.max(silence, unchanged_for))
-    end
+  local reached_for = core.now() - (self.reached_at or core.now())
+  for _, mark in ipairs(self:of_others(found)) do
+    local beat = math.type(mark.beat) == "integer" and mark.beat or mark.due
+    local key = mark.due .. ":" .. beat
+    unchanged_since[key] = self.unchanged_since[key] or core.now()
+    local silence = clock.now(node) - math.max(self.next_due(mark.due), beat)
+    local unchanged_for = core.now() - unchanged_since[key]
+    longest = math.max(longest, ALIVE - math.max(silence, unchanged_for), RECONNECT - reached_for)
   end
   self.unchanged_since = unchanged_since
   return longest
+end
+
+---This node has claimed a due time. Warn once of each run that may still be in progress.
+---@param found holt.Claims The entry before the claim.
+function Marks:warn_of_overlap(found)
+  local overlapped = {}
+  for _, mark in ipairs(self:of_others(found)) do
+    overlapped[mark.due] = true
+    if not self.overlapped[mark.due] then
+      core.log("warn", OVERLAP:format(self.map.node.name, self.id, os.date(UTC, mark.due), tostring(mark.node)))
+    end
+  end
+  self.overlapped = overlapped
 end
 
 ---The marks of the entry that follows `found`, with which this node claims a run. Its earlier runs have ended by then.
@@ -222,7 +263,7 @@ function Marks:review(found)
     local done, err = self.map:update_if(self.id, with_marks(found, alive), found)
     local may_be_done = done or done == nil and err.code == "unknown"
     for _, mark in ipairs(may_be_done and lost or {}) do
-      core.log("warn", WARNING:format(node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", mark.due), tostring(mark.node)))
+      core.log("warn", WARNING:format(node.name, self.id, os.date(UTC, mark.due), tostring(mark.node)))
     end
   end
   return math.max(again_at, now + AGAIN)
@@ -233,7 +274,7 @@ end
 ---@param next_due fun(due: integer): number
 ---@return holt.RunMarks
 function M.new(map, id, next_due)
-  return setmetatable({ map = map, id = id, next_due = next_due, unchanged_since = {}, waits = {}, kept = {} }, Marks)
+  return setmetatable({ map = map, id = id, next_due = next_due, overlapped = {}, unchanged_since = {}, waits = {}, kept = {} }, Marks)
 end
 
 return M
