@@ -43,11 +43,14 @@ local EACH_RULES = {
 ---@param what string
 ---@param opts any
 ---@param rules table<string, holt.OptionRule>
+---@param record? holt.workflow.Record A call that has one is replayed even with a slip, which 0.9.0 has accepted.
 ---@return table
-local function check_options(what, opts, rules)
+local function check_options(what, opts, rules, record)
   opts = options.check(what, opts, rules)
   puts.check_start_time(what, opts)
-  slips.check(what, opts)
+  if not record then
+    slips.check(what, opts)
+  end
   if opts.backoff then
     arguments.refuse_if(what, queue_values.problem("", { backoff = opts.backoff }, true))
   end
@@ -75,22 +78,22 @@ end
 ---@param opts? holt.ChildOptions
 ---@return holt.Branch
 function Run:start(name, workflow, input, opts)
-  local node = history.enter(self, "start").run.store.node
-  checks.handle("w:start", workflow, "workflow", node)
+  local run = history.enter(self, "start").run
+  checks.handle("w:start", workflow, "workflow", run.store.node)
   if type(opts) == "table" and rawget(opts, "timeout") then
     arguments.refuse("w:start", "this call does not wait for the child run; give the option 'timeout' to w:join")
   end
-  opts = check_options("w:start", opts, CHILD_RULES)
+  opts = check_options("w:start", opts, CHILD_RULES, run.records[name])
   return branch(self, "start", { kind = "child", name = name, target = workflow, input = input, options = opts })
 end
 
 for _, method in ipairs({ "put", "job" }) do
   local what = "w:" .. method
   Run[method] = function(self, name, queue, body, opts)
-    local node = history.enter(self, method).run.store.node
-    checks.handle(what, queue, "queue", node)
+    local run = history.enter(self, method).run
+    checks.handle(what, queue, "queue", run.store.node)
     arguments.refuse_if(what, body == nil and "the body of the job is nil; for an empty body, pass holt.null")
-    opts = check_options(what, opts, JOB_RULES)
+    opts = check_options(what, opts, JOB_RULES, run.records[name])
     local call = { kind = "job", name = name, target = queue, input = body, options = opts, is_awaited = method == "job" or nil }
     local begun = branch(self, method, call)
     if method == "put" then
@@ -263,7 +266,7 @@ function Run:each(name, target, source, opts)
   if type(source) ~= "function" and not is_checked then
     arguments.refuse_if("w:each", items.list_problem(source))
   end
-  opts = check_options("w:each", opts, EACH_RULES[kind])
+  opts = check_options("w:each", opts, EACH_RULES[kind], replay.run.records[name])
   local call = { kind = "each", name = name, target = target, input = source, options = opts }
   if not replay.used[name] then -- A name that is taken is refused below, and its record belongs to another call.
     table.insert(replay.branches, call)
