@@ -89,7 +89,7 @@ describe("an isolated function", function()
         assert.matches("; send after the call has returned, or use t:put$", raised)
       end
     end
-    assert.equal("cannot_block", eval("in_txn(function() log:emit('Sold', { sku = 'fig' }) end).code"))
+    assert.matches("log:emit is not allowed .* or use t:put$", eval("in_txn(function() log:emit('Sold', { sku = 'fig' }) end)"))
     eval("assert(node:emit('sold', 'after')) assert(require('holt.core').unblockable(node.emit, node, 'sold', 'unblockable'))")
     s:run(1)
     assert.same({ "before", "after", "unblockable" }, eval("heard"))

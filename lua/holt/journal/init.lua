@@ -86,6 +86,7 @@ local emit = core.journal_emit
 ---Write an entry: its hash once it is on the disk, and with `holders = n` at so many others. A message that the schema
 ---refuses: nil and an error (`schema`) that names the field.
 function Log:emit(name, message, opts)
+  core.note_send("log:emit")
   arguments.expect("log:emit", name, "string", "the name of a message")
   local encode = name == "EventPeer" and peers.is_announcement(message) and self.codecs.encode or self.codecs.encode_users
   if type(opts) == "table" and opts.raw == true then
