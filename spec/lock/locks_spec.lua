@@ -229,17 +229,21 @@ describe("the task that took a lock", function()
     end, "ignore")
   end)
 
-  for what, section in pairs({ raises = "holt.sleep(20)", swallows = "pcall(holt.sleep, 20)" }) do
-    it(("has not done its job if it %s the cancellation of a loss"):format(what), function()
+  for what, case in pairs({
+    ["raises the cancellation of a loss"] = { section = "holt.sleep(20)" },
+    ["swallows the cancellation of a loss"] = { section = "pcall(holt.sleep, 20)" },
+    ["swallows the cancellation of cancel = true"] = { section = "pcall(holt.sleep, 20)", cancel = true },
+  }) do
+    it("has not done its job if it " .. what, function()
       virtual(3, function(s, name)
         s:eval(name, ([[
           local queue = node:queue("prints", { visibility = 60 })
           queue:work(function(_, job)
             attempt = job.attempts
-            local _ <close> = node:lock("door", { ttl = 2, wait = 10 })
+            local _ <close> = node:lock("door", { ttl = 2, wait = 10, cancel = %s })
             if job.attempts == 1 then %s end
           end)
-          queue:put("page")]]):format(section))
+          queue:put("page")]]):format(case.cancel, case.section))
         lose(s, name)
         s:run(10)
         assert.equal(2, s:eval(name, "attempt"))
