@@ -76,8 +76,8 @@ function M.check(method, opts, queue)
   if opts.expires_at then
     check_time(method, opts, queue, "expires_at")
   end
-  local expires = opts.expires
-  if expires and expires >= clock.EARLIEST and expires < math.huge then
+  local expires = opts.expires or 0
+  if expires >= clock.EARLIEST and expires < math.huge then
     report(method, opts, queue, "option 'expires' is a duration in seconds, but looks like a timestamp; for a timestamp, use 'expires_at'")
   end
   if not opts.id and (opts.remember or 0) > 0 then

@@ -38,7 +38,7 @@ M.RECOVERY = 30
 ---@field outer? holt.TermFrame
 ---@field is_cancelable? boolean The end of the term cancels this code.
 ---@field is_unwinding? boolean An error is ending the term's function.
----@field remainder? holt.Term It has what this code has started after the end of its term.
+---@field remainder? holt.Term It collects what this code starts after the end of its term, and ends with the frame.
 local Frame = {}
 
 local WEAK_KEYS = { __mode = "k" }
@@ -86,7 +86,9 @@ end
 ---@return holt.Term|nil
 function M.current(f)
   local frame = running_frame()
-  if not (frame and frame.term) or frame.is_unwinding then
+  if not (frame and frame.term) then
+    return nil
+  elseif frame.is_unwinding then
     return nil
   elseif f and options.is_own(f) then
     return nil
@@ -170,6 +172,7 @@ end
 ---@param spared? table<lightuserdata, true> Tasks that are not canceled.
 ---@return holt.Task[] canceled The tasks that have yet to unwind.
 function M.finish(term, spared)
+  spared = spared or {}
   local entries = term.resources or {}
   term.is_over = true
   term.resources = nil
@@ -177,9 +180,10 @@ function M.finish(term, spared)
   local canceled = {}
   for _, resource in ipairs(resources) do
     local is_task = not entries[resource].kind
-    local is_meant = is_task and not (spared and spared[resource.current])
-    if is_meant and resource.task:cancel() then
-      canceled[#canceled + 1] = resource.task
+    if is_task and not spared[resource.current] then
+      if resource.task:cancel() then
+        canceled[#canceled + 1] = resource.task
+      end
     end
   end
   for _, resource in ipairs(resources) do

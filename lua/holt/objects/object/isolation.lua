@@ -83,7 +83,8 @@ end
 ---@param value any
 ---@return any ...
 function M.call(f, value)
-  local outer_body, outer_txn = running.body, running.txn
+  local outer_body = running.body
+  local outer_txn = running.txn
   running.body = f
   running.txn = false
   return leave(outer_body, outer_txn, pcall(core.unblockable, f, value))
