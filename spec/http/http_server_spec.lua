@@ -14,6 +14,21 @@ end
 describe("an HTTP server", function()
   after_each(webs.close_all)
 
+  it("answers 500 for a route that returns a failed response, and passes it on after its status", function()
+    nodes.expect_error("status 503.*return response.status, response")
+    local web = webs.serve()
+    local function fetch(path) return request(web.url .. path, { stream = true }) end
+    web:get("/down", function() return 503, "later" end)
+    web:get("/bare", function() return fetch("/down") end)
+    web:get("/passed", function()
+      local response = fetch("/down")
+      return response.status, response
+    end)
+    assert.equal(500, request(web.url .. "/bare").status)
+    local passed = request(web.url .. "/passed")
+    assert.same({ 503, "later" }, { passed.status, passed.body })
+  end)
+
   it("routes by method and path, the most exact route first", function()
     local web = webs.serve()
     web:get("/orders/:id", function(r) return 200, { id = r.params.id, q = r.query.q } end)

@@ -229,6 +229,9 @@ local function encode(status, body, headers)
     body.code, body.may_have_run = err.code, invoke.for_caller(err).may_have_run
   elseif status == nil or status == true then
     status, body, headers = 204, nil, nil
+  elseif type(status) == "table" and invoke.response_failure(status) and status.read then -- Its body would be streamed with 200.
+    status:close()
+    error(invoke.response_failure(status) .. " first, as in: return response.status, response", 0)
   elseif type(status) == "table" or type(status) == "string" then
     if math.type(body) == "integer" and type(status) == "table" then -- not after a string: gsub returns a count
       error(("a handler must return the status first: return %d, body"):format(body), 0)
