@@ -101,7 +101,7 @@ again_and_again(0.2, function()
 end)
 
 again_and_again(0.3, function()
-  local lock <close> = node:lock("lock", { ttl = 1, wait = 2, try = true })
+  local lock <close> = node:lock("lock", { ttl = 1, wait = 2, cancel = false, try = true })
   for _ = 1, lock and math.random(6) or 0 do
     local now = holt.now()
     if lock:is_held() then

@@ -58,7 +58,7 @@ function M.start(node, path, origin)
     holt.sleep(PUT)
   end)
   run(function()
-    local lock = node:lock("door", { wait = 1, ttl = 0.5, timeout = 2, try = true })
+    local lock = node:lock("door", { wait = 1, ttl = 0.5, timeout = 2, cancel = false, try = true })
     if lock then
       for _ = 1, 3 do
         see_held("lock", "door", lock)
