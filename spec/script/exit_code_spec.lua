@@ -50,6 +50,7 @@ local PASSING = {
     news:subscribe("a", fail) news:publish("a") node:close()]],
   ["has a job that is tried again"] = [[local node = member() local jobs = node:queue("jobs", { backoff = { min = 0.01 } })
     jobs:work(fail_once) jobs:put(1) await_calls(2) node:close()]],
+  ["has a function of on_leader that starts again"] = "local node = member() node:on_leader(fail_once) await_calls(2) node:close()",
   ["has an owner that starts again"] = [[local node = member() local rooms = node:map("rooms")
     rooms:set(1, 1) rooms:own(fail_once) await_calls(1) node:close()]],
 }

@@ -109,10 +109,12 @@ local function call_script(self, pauses)
     return
   elseif not term.is_over and self.entry.state == "active" then
     restart(self, outcome == "raised" and problem.value or problem, terms.restart_pauses(pauses, began))
+    if outcome == "raised" then
+      invoke.raise_as(problem)
+    end
   elseif outcome == "failed" then
     invoke.log_failure(record, problem)
-  end
-  if outcome == "raised" then
+  elseif outcome == "raised" then
     invoke.raise_again(problem)
   end
 end
