@@ -212,6 +212,12 @@ describe("three processes", function()
     local later, _, said = shell(list[1], "set", "stock", "apple", "3", "--timeout", "2")
     assert.equal(3, later)
     assert.matches("no_quorum", said)
+    assert.not_matches("--local", said, 1, true)
+    for _, verb in ipairs({ "get", "export" }) do
+      later, _, said = shell(list[1], verb, "stock", "--timeout", "2")
+      assert.equal(3, later)
+      assert.matches("no_quorum.*%-%-local reads", said)
+    end
     assert.same({ 0, "2", "" }, { shell(list[1], "get", "stock", "apple", "--local") })
     nodes.wait_until(function()
       _, out = shell(list[1], "status")

@@ -98,11 +98,13 @@ return {
   run = function(values, arguments)
     asking.name_node(values, arguments[2] and arguments[1])
     asking.check_operator(values)
-    return transfer.run("backup", values, function(carrier)
+    local exit = transfer.run("backup", values, function(carrier)
       if values.journals or values.accept_lost then
         return run_with_journals(carrier, arguments[#arguments], values.accept_lost)
       end
       return run(carrier, arguments[#arguments])
     end)
+    asking.advise_local(values, exit)
+    return exit
   end,
 }

@@ -222,8 +222,10 @@ return {
   arguments = { min = 0, max = 1000, names = "[OBJECT...]" },
   run = function(values, arguments)
     values.takes_any_member = true
-    return transfer.run("export", values, function(carrier)
+    local exit = transfer.run("export", values, function(carrier)
       return run(carrier, arguments, values.output)
     end)
+    asking.advise_local(values, exit)
+    return exit
   end,
 }

@@ -122,6 +122,15 @@ function M.exit_of(err)
   return exit_of_answer(err)
 end
 
+---After a read without --local has failed for lack of a quorum, name that flag.
+---@param values table
+---@param exit integer|nil
+function M.advise_local(values, exit)
+  if exit == M.EXIT.no_quorum and not values["local"] then
+    term.say("--local reads a member's own state without a quorum; that state may be stale")
+  end
+end
+
 ---The flags that limit a verb to some of the nodes that run here. Their variables limit every verb that looks for nodes.
 M.SOCKETS = { "sockets", value = "FOLDER", help = "find only nodes whose control socket is in this directory (env: HOLT_SOCKETS)" }
 M.TOPOLOGY = { "topology", "t", value = "FILE", help = "find only nodes that were started from this topology file (env: HOLT_TOPOLOGY)" }

@@ -105,6 +105,9 @@ function M.new(words, text)
       local answer, code, failure = asking.ask(values, request, right == "write")
       if answer == nil then
         advise_producer(operation, request, failure or "")
+        if operation.request.properties.stale then
+          asking.advise_local(values, code)
+        end
         return code
       end
       return (text.show or M.print_json)(answer, values, request) or 0
