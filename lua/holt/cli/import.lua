@@ -293,7 +293,7 @@ function Import:try(carrier)
   end
 end
 
--- What the message of an interrupted import ends with.
+-- Add to the report of an interrupted import that a repeat needs --replace, if a queue may have got jobs.
 ---@param progress string
 ---@return string
 function Import:with_advice(progress)

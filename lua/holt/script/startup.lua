@@ -48,7 +48,7 @@ end
 ---@param node holt.Node
 function M.abandon(node)
   deadlines[node] = nil
-  start_by(script_deadline)
+  start_by(script_deadline) -- The deadline stays; this only wakes the tasks that wait for the node's start.
 end
 
 ---@param node holt.Node

@@ -244,7 +244,7 @@ local function describe(incidents)
   return table.concat(lines)
 end
 
----@param incident holt.test.Incident One that is no failed matcher.
+---@param incident holt.test.Incident Not a failed matcher, which fails the spec in every mode.
 ---@return boolean
 local function fails_spec(incident)
   if incident.is_of_own_service then

@@ -24,7 +24,7 @@ local CODES = lists.set(lists.pluck(core.error_list(), 1))
 ---@class holt.test.sim.Node: holt.test.sim.Plan
 ---@field state "new"|"running"|"paused"|"down"
 ---@field starts integer
----@field earlier_bytes? integer Of its output, before the scenario has last started it again.
+---@field earlier_bytes? integer The length of its output at the scenario's last `s:restart` or `s:replace`.
 ---@field skew number Seconds that its clock is ahead.
 ---@field disk_delay number Seconds that are added to each sync; math.huge while its disk hangs.
 ---@field owners table<string, table> For `skew` and `disk_delay`, the drawn change that will set it back to 0.

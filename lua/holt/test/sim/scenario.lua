@@ -418,7 +418,7 @@ local function take_over(run, name)
   return node
 end
 
--- The scenario knows of this restart, so `s:wait_output` skips the output so far. It cannot know of a random fault's.
+-- `s:wait_output` skips the output from before this restart. A random fault's restart skips none, since the scenario cannot foresee it.
 local function start_again(run, node)
   node.earlier_bytes = #methods.output(run, node.name)
   faults.restart(run, node)
