@@ -265,17 +265,21 @@ describe("object:import", function()
       return { to:size(), to:reserve().id }]]))
   end)
 
-  it("refuses a wrong job at the script's line, and names unknown fields", function()
+  it("refuses a wrong job or an unknown field at the script's line", function()
     local a = start("a")
     local refused = a:eval([[
       return select(2, pcall(function()
         node:queue("q"):import({ kind = "queue", items = {}, jobs = { { body = 1, priority = 500 } } })
       end))]])
     assert.matches("^eval:2: queue:import: jobs%[1%] is wrong: 'priority' is a whole number from %-100 to 100", refused)
-    a:eval("assert(node:map('m'):import({ kind = 'map', entries = {}, ttl = {} }))")
-    nodes.wait_until(function()
-      return a:output():find("the field 'ttl' is unknown, and ignored; did you mean 'ttls'?", 1, true)
-    end)
+    local function refusal(code)
+      return a:eval(("select(2, pcall(function() %s end))"):format(code))
+    end
+    assert.equal("eval:1: map:import: the field 'ttl' is unknown; did you mean 'ttls'?",
+      refusal("node:map('m'):import { kind = 'map', entries = { { 1, 2 } }, ttl = {} }"))
+    assert.equal("eval:1: queue:import: the field 'saved_by' is unknown; remove it",
+      refusal("node:queue('q'):import { kind = 'queue', items = { 1 }, saved_by = 'ada' }"))
+    assert.equal(0, a:eval("node:map('m'):size() + node:queue('q'):size()"))
   end)
 
   it("keeps an entry without expiry in a map whose handle has a ttl", function()

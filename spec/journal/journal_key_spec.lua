@@ -2,6 +2,7 @@
 -- Tags: sample=5
 local files = require("spec.helper.files")
 local holt = require("holt")
+local lists = require("holt.util.lists")
 local nodes = require("holt.test")
 local seeds = require("spec.helper.seeds")
 local shell = require("spec.helper.journal_shell")
@@ -310,15 +311,30 @@ describe("holt journal", function()
     assert.equal(LINES[2] .. LINES[2] .. LINES[4] .. "exit 0\n", (shell.shell("", "export", "--data", "db")))
   end)
 
-  it("takes a whole number as its text, warns of an unknown field, and refuses a bad key with --strict", function()
-    nodes.write("in.ndjson", '{"name":"A","payload":1,"key":17}\n{"name":"A","payload":1,"Key":"k"}\n{"name":"A","key":1.5}\n' .. LINES[1])
+  it("takes a whole number as its text, and refuses a bad key with --strict", function()
+    nodes.write("in.ndjson", '{"name":"A","payload":1,"key":17}\n{"name":"A","payload":1}\n{"name":"A","key":1.5}\n' .. LINES[1])
     for db, words in pairs({ a = { "", "import", "in.ndjson" }, b = { "<in.ndjson" } }) do
       table.move({ "--data", db, "--codec", "json", "--strict" }, 1, 5, #words + 1, words)
-      assert.matches('line 2: warning: the field "Key" is ignored.*line 3: "key" is neither a text.*exit 5',
-        (shell.shell(table.unpack(words))))
+      assert.matches('line 3: "key" is neither a text.*exit 5', (shell.shell(table.unpack(words))))
       assert.equal('{"name":"A","payload":1,"key":"17"}\n' .. LINES[2] .. "exit 0\n", (shell.shell("", "export", "--data", db)))
     end
   end)
+
+  for verb, start_words in pairs({ ["holt journal"] = { "<in.ndjson" }, ["holt journal import"] = { "", "import", "in.ndjson" } }) do
+    it("ends " .. verb .. " with 5 after an unknown field, and writes no entry whose payload it may be", function()
+      local function feed(db, input, ...)
+        nodes.write("in.ndjson", input)
+        local said = shell.shell(table.unpack(lists.joined(start_words, { "--data", db, "--codec", "json", ... })))
+        assert.matches("exit 5\n$", said)
+        return said:match("line 1: (.-);"), (shell.shell("", "export", "--data", db))
+      end
+      local typo = '{"name":"A","paylod":1}\n'
+      local extra = '{"name":"A","payload":1,"Key":"k"}\n'
+      assert.same({ 'the field "paylod" is unknown', LINES[1] .. "exit 0\n" }, { feed("a", typo .. LINES[1]) })
+      assert.same({ 'warning: the field "Key" is left out, here and in later lines', LINES[2] .. "exit 0\n" }, { feed("b", extra) })
+      assert.same({ 'the field "Key" is unknown', "exit 0\n" }, { feed("c", extra, "--strict") })
+    end)
+  end
 
   it("refuses a second --key, and says how to read a running node", function()
     assert.matches("%-%-key is given twice.*exit 2", (shell.shell("", "export", "--data", "db", "--key", "a", "--key", "b")))
@@ -336,7 +352,7 @@ describe("holt journal", function()
   it("counts the keys that an import leaves out, and doubles no line when it is repeated", function()
     nodes.write("in.ndjson", '{"name":"A","payload":1,"key":""}\n{"name":"A","payload":1,"key":[]}\n' .. LINES[1])
     local words = { "", "import", "in.ndjson", "--data", "db", "--codec", "json" }
-    assert.matches("3 written, 0 refused, 0 skipped, 2 without their key\nexit 5", (shell.shell(table.unpack(words))))
+    assert.matches("3 written, 0 refused, 0 skipped, 2 with a field left out\nexit 5", (shell.shell(table.unpack(words))))
     assert.matches("0 written, 0 refused, 3 skipped", (shell.shell(table.unpack(words))))
     assert.equal(LINES[2] .. LINES[2] .. LINES[1] .. "exit 0\n", (shell.shell("", "export", "--data", "db")))
   end)

@@ -394,7 +394,7 @@ local LISTS = {
 local KNOWN = { "kind", "name", "revision", "items", "head", "tail", "jobs", "ids", "results", "next", "paused", "resumes_in", "settings",
   "paused_tenants", "declared" }
 
----Raise at the script's line if a part of an export is wrong; warn of fields that no export has.
+---Raise at the script's line if a part of an export is wrong or unknown.
 ---@param queue holt.Queue
 ---@param given table
 function M.check(queue, given)
@@ -412,7 +412,7 @@ function M.check(queue, given)
   if wrong then
     error("queue:import: " .. wrong, 3)
   end
-  contents.warn_of_unknown(queue, given, KNOWN)
+  contents.check_fields(queue, given, KNOWN)
   if given.settings and queue.settings.is_storing then
     local text = "%s: queue '%s': the options of this new handle may replace the imported ones; call queue:ready() before the import"
     core.log("warn", text:format(queue.node.name, queue.name))

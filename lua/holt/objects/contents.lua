@@ -45,16 +45,17 @@ function M.seconds_of(ms)
   return ms and ms ~= 0 and math.min(ms / 1000, FAR) or nil
 end
 
+---Raise at the script's line for a field that no export has, because a misspelled `ttls` or `jobs` would be lost.
 ---@param handle holt.Object
 ---@param given table An export.
 ---@param fields string[] All that an export of this kind can have.
-function M.warn_of_unknown(handle, given, fields)
+function M.check_fields(handle, given, fields)
   local known = lists.set(fields)
   for name in pairs(given) do
     if not known[name] then
       local near = options.nearest(tostring(name), fields)
-      core.log("warn", ("%s:import: the field '%s' is unknown, and ignored%s"):format(handle.kind, tostring(name),
-        near and ("; did you mean '%s'?"):format(near) or ""))
+      local advice = near and ("did you mean '%s'?"):format(near) or "remove it"
+      error(("%s:import: the field '%s' is unknown; %s"):format(handle.kind, tostring(name), advice), 4)
     end
   end
 end
@@ -140,7 +141,7 @@ local KNOWN = {
   record = { "kind", "name", "revision", "entries", "initial" },
 }
 
----Raise at the script's line if a part of an export is wrong; warn of fields that no export has.
+---Raise at the script's line if a part of an export is wrong or unknown.
 ---@param handle holt.Object
 ---@param given table
 function M.check(handle, given)
@@ -150,7 +151,7 @@ function M.check(handle, given)
       object.check_export(handle, given, name, LISTS[name], 4)
     end
   end
-  M.warn_of_unknown(handle, given, KNOWN[handle.kind])
+  M.check_fields(handle, given, KNOWN[handle.kind])
 end
 
 ---Add `ttls` and `initial` of an export to the operations that set its entries.

@@ -19,15 +19,15 @@ local verb = {
   usage = "holt journal import FILE --data FOLDER [options]",
   summary = 'Append the entries in a JSON file to a journal. FILE contains one {"name": …, "payload": …} object per line, or a JSON array '
     .. "of such objects. Rejected lines are reported by number, the other lines are imported, and the exit code is 5, as it is "
-    .. "if an invalid key is left out. If you run the import again after a kill, a full disk or fixing rejected lines, it writes only the "
-    .. "missing lines.",
+    .. "if an invalid key or an unknown field is left out. If you run the import again after a kill, a full disk or fixing rejected "
+    .. "lines, it writes only the missing lines.",
   examples = {
     { "holt journal import shop.ndjson --data copy --schema shop.proto", "import a file" },
     { "holt journal export --data data | holt journal import - --data copy --codec json", "import from standard input" },
     { "holt journal import shop.ndjson --data copy --continue", "import only the lines that were added since the last import" },
   },
   flags = lists.joined(open.kept, {
-    { "strict", help = "stop at the first line that is rejected or has an invalid key" },
+    { "strict", help = "stop at the first line that is rejected, or has an invalid key or an unknown field" },
     { "continue", help = "skip the lines of an earlier import, even if it completed or read from standard input" },
     { "again", help = "write every line, including lines that an earlier import wrote" },
   }),
@@ -54,19 +54,19 @@ function Import:stop(number, err)
   self.is_over = true
 end
 
--- The import stays incomplete, so that a second run, which the exit code invites, does not write its lines again.
-function Import:count_dropped_key()
-  if self.dropped_keys == 0 then
+-- The exit code 5 invites a second run. So the import is recorded as incomplete, and that run skips the lines that are written.
+function Import:count_shortened_line()
+  if self.shortened_lines == 0 then
     self.resume:miss()
   end
-  self.dropped_keys = self.dropped_keys + 1
+  self.shortened_lines = self.shortened_lines + 1
 end
 
 function Import:take(number, line)
   local place = { number = number, is_strict = self.is_strict } ---@type holt.LinePlace
   local full, bytes, key = writers.entry_of(self.log, line, place)
-  if full and place.has_dropped_key then
-    self:count_dropped_key()
+  if full and place.has_dropped_field then
+    self:count_shortened_line()
   end
   if full == nil then
     self:refuse(number, bytes)
@@ -129,7 +129,7 @@ local function import(log, path, values)
     is_strict = values.strict,
     skipped = 0,
     refused = 0,
-    dropped_keys = 0,
+    shortened_lines = 0,
     number = 1,
   }, Import)
   self.writer = writers.new(log, function(number, problem, is_fatal)
@@ -147,12 +147,12 @@ local function import(log, path, values)
       size and "repair that and run it again: it continues here" or "the lines after it were not read; --continue resumes here")
   end
   term.say("%d written, %d refused, %d skipped%s%s", self.writer.written, self.refused, self.skipped,
-    self.dropped_keys > 0 and (", %d without their key"):format(self.dropped_keys) or "",
+    self.shortened_lines > 0 and (", %d with a field left out"):format(self.shortened_lines) or "",
     self.resume.done > 0 and (", after %d lines of the previous run"):format(self.resume.done) or "")
   if self.failure then
     return 1
   end
-  return self.refused + self.dropped_keys > 0 and 5 or 0
+  return self.refused + self.shortened_lines > 0 and 5 or 0
 end
 
 function verb.run(values, arguments)

@@ -201,28 +201,37 @@ end
 
 local FIELDS = { name = true, payload = true, key = true, hash = true, author = true, sequence = true, holder = true, node = true,
   proven = true, time = true, position = true }
+local KNOWN_FIELDS = 'a line has only "name", "payload" and "key"'
 local BAD_KEY = ("neither a text of 1 to %d bytes nor a whole number"):format(KEY_MAX)
 local WARNINGS_MAX = 10
 
 ---@class holt.LinePlace
 ---@field number integer Of the line, for warnings.
----@field is_strict? boolean A bad key refuses the line.
----@field has_dropped_key? boolean Reading sets this if the line has a bad key, and is not refused.
+---@field is_strict? boolean A bad key or an unknown field refuses the line.
+---@field has_dropped_field? boolean The parser sets this if it leaves out a bad key or an unknown field.
 
 local warned, warnings = {}, 0
 
 -- Each warning comes once, with the first line that it applies to.
 local function warn(place, text)
   if not warned[text] then
-    warned[text], warnings = true, warnings + 1
+    warned[text] = true
+    warnings = warnings + 1
     term.say("line %d: warning: %s", place.number, text)
   end
 end
 
+-- An entry cannot be corrected later, so a line is refused if its unknown field could be its payload.
 local function check_fields(value, place)
   for field in next, value do
-    if not FIELDS[field] and warnings < WARNINGS_MAX then
-      warn(place, ('the field %s is ignored, here and in later lines; a line has "name", "payload" and "key"'):format(text_of(field)))
+    if not FIELDS[field] then
+      if place.is_strict or value.payload == nil then
+        fail(("the field %s is unknown; %s"):format(text_of(field), KNOWN_FIELDS))
+      end
+      place.has_dropped_field = true
+      if warnings < WARNINGS_MAX then
+        warn(place, ("the field %s is left out, here and in later lines; %s"):format(text_of(field), KNOWN_FIELDS))
+      end
     end
   end
 end
@@ -239,7 +248,7 @@ local function key_in(value, place)
   elseif place.is_strict then
     fail('"key" is ' .. BAD_KEY .. "; fix it, or leave it out")
   end
-  place.has_dropped_key = true
+  place.has_dropped_field = true
   warn(place, '"key" is left out, here and in later lines, where it is ' .. BAD_KEY)
   return nil
 end

@@ -3,8 +3,8 @@
 -- - Each line of standard input is read, checked and emitted in order; many are on their way to the disk at once.
 -- - Each entry, our own too, is a line on standard output; the cursor moves when the line has been written.
 -- - The end of the input: with links it goes on until it is told to end; without them it ends when all is written.
--- - Nobody reads standard output any more: it ends, with 1 if it is in the middle of its input.
--- - A refused line or a dropped key does not end it, but makes the exit code 5.
+-- - When its standard output is closed, it ends. In the middle of its input, the exit code is then 1.
+-- - A refused line or a dropped field does not end it, but makes the exit code 5.
 local core = require("holt.core")
 local errors = require("holt.errors")
 local must = require("holt.util.must")
@@ -65,12 +65,14 @@ local function emit_all(log, input, outcome, is_strict)
     if is_fatal then
       outcome.exit = 1
     end
-    input.is_stopped = input.is_stopped or is_fatal or is_strict
+    if is_fatal or is_strict then
+      input.is_stopped = true
+    end
   end
   local writer = writers.new(log, refuse)
   local is_read, problem = pcall(function()
     for number, line in lines_of_input() do
-      if input.is_stopped then -- It has stopped during the wait for this line.
+      if input.is_stopped then -- An earlier line has failed, or the output has closed, during the wait for this line.
         return
       end
       input.last_line = number
@@ -81,7 +83,7 @@ local function emit_all(log, input, outcome, is_strict)
       elseif name == nil then
         refuse(number, bytes)
       end
-      if place.has_dropped_key then
+      if place.has_dropped_field then
         note_loss()
       end
       if input.is_stopped then
