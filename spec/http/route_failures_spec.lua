@@ -26,3 +26,22 @@ describe("a route that a read or a lock ends", function()
     assert.same({}, heard)
   end)
 end)
+
+describe("a route that returns a response of the HTTP client", function()
+  cluster.guard(before_each, after_each)
+
+  it("sends its body, also if that was not streamed", function()
+    local web <close> = cluster.start(1)[1]:http({ listen = "127.0.0.1:0" })
+    local function fetch(path) return assert(holt.http.request(web.url .. path, { headers = { Connection = "close" } })) end
+    web:get("/up", function() return "sunny" end)
+    web:get("/down", function() return 503, "later" end)
+    web:get("/bare", function() return fetch("/up") end)
+    web:get("/passed", function()
+      local response = fetch("/down")
+      return response.status, response
+    end)
+    local bare, passed = fetch("/bare"), fetch("/passed")
+    assert.same({ 200, "sunny" }, { bare.status, bare.body })
+    assert.same({ 503, "later" }, { passed.status, passed.body })
+  end)
+end)

@@ -103,6 +103,10 @@ function M.encode(status, body, headers)
   if math.type(status) ~= "integer" or status < 200 or status > 599 then
     error(("a handler must return a status from 200 to 599 first, as in: return 200, { … }; got %s"):format(tostring(status)), 0)
   end
+  local class = getmetatable(body)
+  if type(class) == "table" and class.__name == "holt.response" then
+    body = body.body or body -- Only a response without `body` can be read as a stream.
+  end
   local kind, lines, length = type(body), TEXT, nil
   local has_none = status == 204 or status == 304
   if body == nil or has_none then

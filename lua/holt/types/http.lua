@@ -122,6 +122,7 @@ function Node:http(options) end
 ---What `node:http` returns. A handler gets the request, and returns `status, body, headers`.
 ---
 ---A streamed body is a function that returns the next string, and nil at the end; or an object with `read`, which is closed afterwards.
+---A response of `holt.http.request` stands for its body, streamed or not.
 ---Streams go out in chunks, or with HTTP/1.0 until the connection ends. Their header `X-Accel-Buffering: no` stops the buffering of nginx.
 ---@class holt.Web
 ---@field address string With the real port.
