@@ -89,7 +89,14 @@ describe("a shared", function()
       end)
       assert.is_false(ok)
       assert.equal("cannot_block", err.code)
+      assert.matches("write through t, as in t:set(map, key, value)", err.message, 1, true)
       assert.equal(before, node:status().cluster.applied)
+    end)
+
+    it("names the mend for an object's name in place of its handle, and for a dot in place of the colon", function()
+      for _, body in ipairs({ function(t) t:set("stock", "fig", 1) end, function(t) t.set(stock, "fig", 1) end }) do
+        assert.error_matches(function() node:txn(body) end, "got a string; write t:set(handle, …), with a colon", 1, true)
+      end
     end)
 
     it("sees clears, removals and order in its own draft", function()

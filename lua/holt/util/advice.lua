@@ -8,7 +8,8 @@ return {
     .. "If too much was sent at once, wait and send again.",
   busy = "Wait for the operations in progress, then try again.",
   canceled = "The cause is task:cancel(), or that the node was closed.",
-  cannot_block = "Lua cannot suspend table.sort, string.gsub, a finaliser or the body of a txn. Make the call before or after it.",
+  cannot_block = "Lua cannot suspend table.sort, string.gsub, a finaliser, the function of update or the body of a txn. "
+    .. "Make the call before or after it. In a txn, write through t, as in t:set(map, key, value).",
   closed = "A closed node, peer or stream cannot be reused. Create a new one.",
   codec = "The codec cannot represent the value, such as a function, a cycle, or NaN in JSON. Send plain values, or use another codec.",
   compacted = "Read the state and watch from its revision, or watch with resync = true. If a loop at a client raised this, start "

@@ -93,7 +93,8 @@ void holt_wait_check(lua_State *L) {
     holt_lua_raise(
         L, HOLT_ECANNOTBLOCK,
         "a call that must wait is not possible here: Lua cannot suspend table.sort, string.gsub, a "
-        "finaliser, a metamethod called by C or the body of a txn; make the call before or after it");
+        "finaliser, a metamethod called by C, the function of update or the body of a txn; make the call "
+        "before or after it, or in a txn write through t, as in t:set(map, key, value)");
   if (task != NULL && task->is_cancel_pending) {
     consume_cancel(task);
     tell_observer(L, script);

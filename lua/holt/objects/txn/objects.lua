@@ -102,7 +102,9 @@ end
 local function check(t, handle, method, kinds)
   M.check_open(t, method)
   local kind = type(handle) == "table" and handle.kind
-  if not names_of[kinds][kind] then
+  if type(handle) == "string" then
+    M.misuse(method, "expected the handle of an object, got a string; write t:%s(handle, …), with a colon", method)
+  elseif not names_of[kinds][kind] then
     M.misuse(method, "expected %s, got %s", object.a(table.concat(lists.keys(names_of[kinds]), " or ")), object.a(kind or type(handle)))
   elseif handle.node ~= t.node then
     local text = "%s '%s' is a handle of node '%s', but this transaction belongs to '%s'"
