@@ -95,10 +95,30 @@ end
 
 ---@class holt.Node
 ---@field leader_changes? integer How often this node has found or lost a leader. A client loses it with its member.
+---@field leaderless_since? number When this node has lost its leader, by `core.now`. Nil while it knows one.
+---@field outage_ended_at? number When it has found its first leader, or one after more than OUTAGE seconds without.
 ---@field has_warned_of_quorum? boolean The log has a warning of a lost majority, which a line of the same level must withdraw.
+
+local OUTAGE = 3 -- seconds; an ordinary election is shorter
+
+---@param node holt.Node
+---@param has_leader boolean
+local function note_outage(node, has_leader)
+  local now = core.now()
+  local since = node.leaderless_since or now
+  if not has_leader then
+    node.leaderless_since = since
+    return
+  end
+  node.leaderless_since = nil
+  if not node.outage_ended_at or now - since > OUTAGE then
+    node.outage_ended_at = now
+  end
+end
 
 function M.tells.leader(node, _, told)
   node.leader_changes = (node.leader_changes or 0) + 1
+  note_outage(node, told.name ~= nil)
   if told.name and node:is_open() then
     log(node, "info", "the cluster '%s' is led by %s", told.name == node.name and "this node" or told.name)
     notify("led", node)

@@ -50,7 +50,6 @@ local POSTPONE = 20 -- seconds for which the removal of a mark is left to this n
 -- A node that waits for the run of another reads the entry again after this share of the time that it has waited. A watch would send the
 -- claims of all schedules to every node, and the node of a run usually takes the next due time itself.
 local OVERRUN_POLL = 0.1
-local OVERRUN_POLL_MAX = 3 -- seconds; an outage that holds up the heartbeats must not fit between two reads
 local NEAR_CLAIMS = 4 -- A due time is near if it comes within the duration of so many claims.
 local ATTEMPTS = 10
 
@@ -471,7 +470,7 @@ local function advance(self, last, now)
   if alive_for > 0 then
     self._delayed_at = now
     stop_postponing(self)
-    return math.min(alive_for, OVERRUN_POLL_MAX, math.max(AGAIN, overdue * OVERRUN_POLL))
+    return math.min(alive_for, math.max(AGAIN, overdue * OVERRUN_POLL))
   elseif catch_up(self, last, now) then
     return due_after(self, now) - clock.now(self.node) -- The due time after `now` may have passed meanwhile.
   end
@@ -497,19 +496,14 @@ local function serve(self)
   local workers = self.queue and not self.is_closed and scope.within(context, self.queue.work, self.queue, self.f)
   local _ <close> = defer(function()
     stop_postponing(self)
-    if self._marks then
-      self._marks.reached_at = nil -- An outage may end this term as leader, and last until the next one.
-    end
     if workers then
       core.go_quiet(workers.close, workers) -- close waits for a run under way
     end
   end)
   while not self.is_closed and self.node:is_open() do
-    local began = core.now()
     local last, now = last_of(self)
     local review_at = math.huge
     if self._marks then
-      self._marks:note_read(began, last ~= nil)
       review_at = self._marks:review(last and self.found)
     end
     local pause = AGAIN

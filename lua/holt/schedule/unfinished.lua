@@ -6,8 +6,8 @@
 -- - No due time is claimed while the mark of another run is *alive*: until ALIVE seconds after that run's next due time, or after its
 --   last heartbeat, by the cluster's time. A run sends heartbeats only once its next due time has passed, so others cost no write.
 --   The clocks may have been set back, so a mark that stays unchanged delays a node for ALIVE seconds at most.
--- - No heartbeat arrives while the cluster has no quorum. So all marks are alive for RECONNECT seconds after a node has reached the
---   cluster, at first or after an outage. A node that claims a due time beside a mark that is not alive logs a warning.
+-- - No heartbeat arrives while the cluster has no quorum. So all marks are alive for ALIVE seconds after a node has found its first
+--   leader, or one after an outage. A node that claims a due time beside a mark that is not alive logs a warning.
 -- - A long run also renews its mark, at doubling intervals. Heartbeats do not count as renewals, or they would delay the warning.
 -- - A mark is *lost* if its renewal is overdue, or if it is of an earlier boot of this node. The node that removes it logs the warning.
 --   For that no time of day is compared: each node measures for how long it has seen no renewal, while it could read the map.
@@ -24,7 +24,6 @@ local M = {}
 
 local ALIVE = 10 -- seconds
 local BEAT = 3 -- seconds between two heartbeats
-local RECONNECT = 5 -- seconds; with an election before it, a leader's crash still delays a schedule by less than ALIVE
 local RENEWAL_MIN, RENEWAL_MAX = 30, 3600 -- seconds
 local GRACE = 60 -- seconds by which a renewal may be late
 local AGAIN = 0.5 -- seconds after a failure
@@ -48,7 +47,6 @@ local OVERLAP = "%s: schedule '%s': a run starts although the run that was due a
 ---@field id string
 ---@field next_due fun(due: integer): number The due time that follows this one.
 ---@field last_run? integer The due time of this schedule's latest run.
----@field reached_at? number Since when the reads of the entry have been prompt, by `core.now`. Nil during an outage.
 ---@field overlapped table<integer, true> The due times of the marks beside which the last run of this schedule has started.
 ---@field unchanged_since table<string, number> When each mark has first delayed a claim, by its due time and heartbeat.
 ---@field waits table<string, { ends_at: number, is_grace?: true }> For the renewal of each mark, by its due time and renewals.
@@ -124,17 +122,6 @@ function Marks:of_others(found)
   end)
 end
 
----A read of the entry has ended. One that has failed, or has waited for long, shows an outage.
----@param began number By `core.now`.
----@param is_done boolean
-function Marks:note_read(began, is_done)
-  if not is_done then
-    self.reached_at = nil
-  elseif not self.reached_at or core.now() - began > BEAT then
-    self.reached_at = core.now()
-  end
-end
-
 ---For how long the marks of other runs stay alive without a further heartbeat. Call it only when a due time waits for its claim.
 ---@param found holt.Claims
 ---@return number seconds 0: the due time may be claimed.
@@ -142,14 +129,17 @@ function Marks:alive_for(found)
   local node = self.map.node
   local unchanged_since = {}
   local longest = 0
-  local reached_for = core.now() - (self.reached_at or core.now())
+  local since_outage = core.now() - (node.outage_ended_at or -math.huge)
+  if node.leaderless_since then -- The event of a new leader may come after the first read that it has answered.
+    since_outage = 0
+  end
   for _, mark in ipairs(self:of_others(found)) do
     local beat = math.type(mark.beat) == "integer" and mark.beat or mark.due
     local key = mark.due .. ":" .. beat
     unchanged_since[key] = self.unchanged_since[key] or core.now()
     local silence = clock.now(node) - math.max(self.next_due(mark.due), beat)
     local unchanged_for = core.now() - unchanged_since[key]
-    longest = math.max(longest, ALIVE - math.max(silence, unchanged_for), RECONNECT - reached_for)
+    longest = math.max(longest, ALIVE - math.max(silence, unchanged_for), ALIVE - since_outage)
   end
   self.unchanged_since = unchanged_since
   return longest
