@@ -368,11 +368,14 @@ describe("the runs of a schedule at several nodes", function()
   for how, options in pairs({ [""] = { interval = 1 }, [", with leader = true"] = { interval = 1, leader = true } }) do
     for _, seconds in ipairs({ 8, 20, 45 }) do
       local title = ("do not overlap after %d s without a quorum%s%s"):format(seconds, how, seconds == 20 and "" or " #slow")
-      story(title, { "n1", "n2", "n3" }, options, 600, function(s)
+      story(title, { "n1", "n2", "n3" }, options, 600, function(s, first)
         s:run(5)
         s:cut("n1")
         s:cut("n2")
         s:run(seconds)
+        s:heal()
+        s:cut(first) -- The others have a quorum again before its heartbeat arrives.
+        s:run(5)
         s:heal()
         s:run(15)
         assert.equal(1, #runs_of(s))
