@@ -251,6 +251,23 @@ describe("the task that took a lock", function()
     end)
   end
 
+  it("has not handled its journal's entry if it swallows the cancellation of a loss", function()
+    virtual(3, function(s, name)
+      s:eval(name, [[
+        calls = 0
+        local log = assert(node:journal("log", { schema = 'syntax = "proto3"; message Sold { string sku = 1; }' }))
+        log:on("Sold", function()
+          calls = calls + 1
+          local _ <close> = node:lock("door", { ttl = 2, wait = 10 })
+          if calls == 1 then pcall(holt.sleep, 20) end
+        end, { retries = 3 })
+        assert(log:emit("Sold", { sku = "fig" }))]])
+      lose(s, name)
+      s:run(10)
+      assert.equal(2, s:eval(name, "calls"))
+    end, "ignore")
+  end)
+
   it("gets an error without a quorum that speaks of the lock", function()
     virtual(3, function(s, name)
       s:cut(name)

@@ -114,6 +114,7 @@ local function call(handler, entry)
     payload, subject = batches.arguments(handler.entries)
   end
   handler.found = false
+  handler.caught_loss = false
   local outcome, first, second = invoke.try(handler.record, handler.f, payload, subject)
   if outcome == "raised" then
     pieces.finish()
@@ -121,8 +122,12 @@ local function call(handler, entry)
   elseif handler.is_canceled and not core.is_cancel_pending() then -- The function has caught its cancellation.
     pieces.finish()
     return "failed", errors.new("canceled", "the handler was canceled")
+  elseif handler.caught_loss then
+    pieces.finish()
+    return "failed", handler.caught_loss
   end
-  local problem, advice = first, nil
+  local problem = first
+  local advice
   if outcome == "returned" then
     problem, advice = invoke.failure_of(first, second, handler)
   end
