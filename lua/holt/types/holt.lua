@@ -92,8 +92,8 @@ function holt.stopping() end
 
 ---Run all functions of a table concurrently, and wait for them. If one raises an error, the others are canceled, and the error is returned.
 ---The same holds for a function that returns `nil, err`.
----@param functions table<any, function> A list, functions by name, or both. The name `n` is refused, and so is a value of
----`timeout` that is no function.
+---The name `n` is refused, and so is a value of `timeout` that is no function.
+---@param functions table<any, function> A list, functions by name, or both.
 ---@param options? { timeout?: number } At the timeout the functions are canceled. Default: no limit.
 ---@return table|nil results The first result of each function, under its key. `n` is the highest index of a function.
 ---@return holt.Error? err
