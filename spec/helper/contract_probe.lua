@@ -33,6 +33,8 @@ local BEHAVIOURS = {
   ["returns false"] = function() return false end,
   ["returns false and a reason"] = function(probe) return false, "refused in " .. probe.id end,
   ["returns a failed response"] = function(probe) return probe.response end,
+  ["returns a failed response through pcall"] = function(probe) return pcall(function() return probe.response end) end,
+  ["fails through pcall"] = function(probe) return pcall(function() return nil, "refused in " .. probe.id end) end,
   ["swallows a cancel"] = function(probe)
     if not (probe.kind.times_out or probe.kind.never_waits) then
       core.canceler()()
@@ -77,7 +79,7 @@ end
 function M.listen(node, name, id, behaviour, env, is_object)
   local kind = kinds[name]
   local probe = probes[id] or { id = id, node = node, kind = kind, calls = 0, seen = {}, closers = {} }
-  if behaviour == "returns a failed response" then
+  if behaviour:find("failed response") then
     probe.response = failed_response(node, id)
   end
   local function handler(...)

@@ -34,6 +34,8 @@ local FAILING = {
   ["a subscriber of notify raises"] = [[local node = member() local news = node:emitter("news")
     news:subscribe("a", fail_once) news:notify("a") await_calls(1) node:close()]],
   ["its top level returns nil and an error"] = 'return nil, "it is damaged"',
+  ["its top level returns pcall of a function that raises"] = 'return pcall(error, "it is damaged")',
+  ["its top level returns pcall of a function that fails"] = 'return pcall(function() return nil, "it is damaged" end)',
 }
 
 local PASSING = {

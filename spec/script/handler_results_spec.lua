@@ -15,6 +15,8 @@ local SCRIPT = [[
   end
 ]]
 
+local THROUGH_PCALL = { "quiet", job = "retried, told", step = "done, quiet", workflow = "done, quiet", journal = "told" }
+
 -- "told": the caller gets an error, or the log has a line. A kind that stores its result also has its fate, as in "retried, told".
 -- The first value holds for the kinds that are not named.
 -- A service that returns nothing gets a warning. A route cannot send the response of another server as its own.
@@ -28,6 +30,8 @@ local RESULTS = {
   ["returns a failed response"] = {
     "quiet", job = "retried, told", step = "retried, told", workflow = "done, quiet", journal = "told", route = "told",
   },
+  ["returns a failed response through pcall"] = THROUGH_PCALL,
+  ["fails through pcall"] = THROUGH_PCALL,
   ["swallows a cancel"] = { "quiet", job = "retried, told", step = "done, quiet", workflow = "done, quiet", service = "told" },
   fails = { "told", job = "retried, told", step = "retried, told", workflow = "failed, told" },
   raises = { "told", job = "retried, told", step = "retried, told", workflow = "stuck, told" },

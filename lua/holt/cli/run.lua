@@ -371,7 +371,7 @@ function verb.run(values, arguments, rest)
   loader.on_compiled = compiled_modules.reporter()
   digest.set_script(source)
   reload.set_arg(path, rest)
-  local ok, raised, returned_err = reload.first(path, rest, function()
+  local ok, raised, second, third = reload.first(path, rest, function()
     core.mark_top_level()
     return xpcall(chunk, invoke.catch, table.unpack(rest))
   end)
@@ -393,7 +393,7 @@ function verb.run(values, arguments, rest)
     end
     term.stop(2, "%s is a topology file; add --name to run one node, or start all with: holt up %s", path, path)
   end
-  invoke.conclude_top_level(raised, returned_err)
+  invoke.conclude_top_level(raised, second, third)
   warn_alone(context.nodes)
   notify.ready()
   return nil -- the process lives while something is left that can happen

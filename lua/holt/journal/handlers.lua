@@ -115,7 +115,7 @@ local function call(handler, entry)
   end
   handler.found = false
   handler.caught_loss = false
-  local outcome, first, second = invoke.try(handler.record, handler.f, payload, subject)
+  local outcome, first, second, third = invoke.try(handler.record, handler.f, payload, subject)
   if outcome == "raised" then
     pieces.finish()
     return outcome, first
@@ -129,7 +129,7 @@ local function call(handler, entry)
   local problem = first
   local advice
   if outcome == "returned" then
-    problem, advice = invoke.failure_of(first, second, handler)
+    problem, advice = invoke.failure_of(first, second, third, handler.found)
   end
   if problem ~= nil then
     invoke.log_failure(handler.record, problem, nil, advice)

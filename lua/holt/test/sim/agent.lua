@@ -143,8 +143,8 @@ end
 local function top_level(plan, prepare)
   core.mark_top_level()
   require("holt.script.scope").within(nil, set_up, plan, prepare) -- what `setup` opens outlives a reload
-  local result, err = assert(load(plan.source, "@" .. plan.script))(table.unpack(plan.args))
-  invoke.conclude_top_level(result, err)
+  local result, second, third = assert(load(plan.source, "@" .. plan.script))(table.unpack(plan.args))
+  invoke.conclude_top_level(result, second, third)
   if type(result) == "table" and result.nodes and not first_node then
     error(("%s is a topology file; give it as `topology` (--topology)"):format(plan.script), 0)
   end
