@@ -43,6 +43,15 @@ describe("a client of Redis", function()
     assert.is_true(large == client:call("GET", "large"))
   end)
 
+  it("sends a float in the shortest digits that read back equal, and a whole one as an integer", function()
+    local client = redis.start().client
+    for text, number in pairs({ ["19.99"] = 19.99, ["0.1"] = 0.1, ["0.30000000000000004"] = 0.1 + 0.2, ["0.3333333333333333"] = 1 / 3,
+      ["3"] = 3.0, ["1000000000000000000"] = 1e18, ["1e+100"] = 1e100, ["-inf"] = -math.huge }) do
+      assert.equal(text, client:call("ECHO", number))
+    end
+    assert.equal(3, client:call("INCRBY", "n", 6 / 2))
+  end)
+
   local function await_blocked(client, count)
     nodes.wait_until(function()
       return assert(client:call("INFO", "clients")):match("\nblocked_clients:(%d+)") == tostring(count)

@@ -1,6 +1,7 @@
 --- Lua values as PostgreSQL's texts, and back.
 -- @module holt.postgres.values
 local core = require("holt.core")
+local float = require("holt.connector.float")
 local json = require("holt.json")
 local json_reader = require("holt.util.json_reader")
 local library = require("holt.postgres.library")
@@ -138,19 +139,13 @@ function M.text_problem(text)
   return zero and ("has a zero byte (byte %d)"):format(zero) or bad and ("is not UTF-8 (byte %d)"):format(bad) or nil
 end
 
--- The shortest digits that give the same float, so that 0.1 is 0.1 in a numeric, too.
 ---@param number number
 ---@return string
 local function encode_float(number)
   if number ~= number or math.abs(number) == math.huge then
     return number ~= number and "NaN" or number > 0 and "Infinity" or "-Infinity"
-  elseif math.tointeger(number) then
-    return ("%.0f"):format(number)
   end
-  local text = ("%.15g"):format(number)
-  text = tonumber(text) == number and text or ("%.16g"):format(number)
-  text = tonumber(text) == number and text or ("%.17g"):format(number)
-  return (text:gsub(",", ".")) -- whatever the locale
+  return float.encode(number)
 end
 
 ---@param value any Not nil.

@@ -7,6 +7,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
+local float = require("holt.connector.float")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
 local pools = require("holt.redis.pool")
@@ -43,7 +44,7 @@ Redis.__index = Redis
 local function word(value, place)
   local kind = math.type(value)
   if kind then
-    return kind == "integer" and tostring(value) or ("%.17g"):format(value)
+    return kind == "integer" and tostring(value) or float.encode(value)
   end
   error(("redis:call: argument %d must be a string or a number, got %s"):format(place, type(value)), 3)
 end
