@@ -35,6 +35,6 @@ node:on("stored." .. node.name, function(key) look(key) end)
 holt.stash.is_odd_run = not holt.stash.is_odd_run
 node:on(holt.stash.is_odd_run and "run.*" or "run.>", function(key) look(key) end)
 
-local web = node:http { listen = ":8080", insecure = true, monitor = true }
+local web = node:http { listen = ":8080", token = "sesame" }
 web:get("/orders/:key", function(request) return look(request.params.key) end)
 web:get("/plain/:key", function(request) return tostring(orders:get(request.params.key)) end)

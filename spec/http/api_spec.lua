@@ -385,7 +385,7 @@ describe("the HTTP API", function()
     end)
 
     it("describes itself, and has the same operations at the control socket", function()
-      local document = assert(holt.http.request(urls.a .. "/v1/openapi.json")):json()
+      local document = ok("a", "GET", "/openapi.json")
       local get = document.paths["/v1/maps/{name}/entries/{key}"].get
       assert.same({ "3.1.0", "map_get", "name", "path" },
         { document.openapi, get.operationId, get.parameters[1].name, get.parameters[1]["in"] })

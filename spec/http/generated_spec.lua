@@ -31,7 +31,8 @@ describe("a client that is generated from the OpenAPI document", function()
     local nodes = test.up({ script = test.write("member.lua", MEMBER), nodes = require("holt.topology").mesh { "a", "b", "c" } },
       { args = { test.write("tokens", ("client %s %s\n"):format(TOKEN, rules)) } })
     local urls = nodes:wait_for("web and node:ready(0) and web.url")
-    local folder = test.write("openapi.json", assert(holt.http.request(urls.a .. "/v1/openapi.json")).body):match("(.*)/")
+    local document = assert(holt.http.request(urls.a .. "/v1/openapi.json", { headers = { Authorization = "Bearer " .. TOKEN } }))
+    local folder = test.write("openapi.json", document.body):match("(.*)/")
     local client = program.start { "bash", "-c", RUN, "bash", folder, TOOLS, TOKEN, urls.a, urls.b, env = languages.ENV }
     assert.equal(0, client:wait(require("holt.test.waiting").scaled(120)), client:output())
     local got = holt.json.decode(files.read(folder .. "/answers.json"))

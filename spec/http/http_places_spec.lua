@@ -4,15 +4,17 @@ local languages = require("spec.helper.languages")
 local test = require("holt.test")
 local webs = require("spec.helper.web")
 
-local POLL = 'POST /v1/queues/mail/reserve HTTP/1.1\r\nHost: localhost\r\nContent-Length: 11\r\n\r\n{"wait":20}'
-local STREAM = "GET /v1/events/news HTTP/1.1\r\nHost: localhost\r\n\r\n"
+local TOKEN = "all-0123456789abcdef"
+local HEAD = " HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer " .. TOKEN .. "\r\n"
+local POLL = "POST /v1/queues/mail/reserve" .. HEAD .. 'Content-Length: 11\r\n\r\n{"wait":20}'
+local STREAM = "GET /v1/events/news" .. HEAD .. "\r\n"
 local HEALTH = "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
 describe("long polls and streams", function()
   after_each(webs.close_all)
 
   local function serve(options)
-    options.api = true
+    options.api_tokens = test.write("tokens", "admin " .. TOKEN)
     local web, node = webs.serve(options, { cluster = { members = 1 } })
     assert(node:ready())
     node:queue("mail")
@@ -35,7 +37,8 @@ describe("long polls and streams", function()
       local refused = webs.connect(web, (request:gsub("\r\n", "\r\nConnection: close\r\n", 1)))
       assert.matches("^HTTP/1.1 503.*Retry%-After: 1.*3 long polls and streams.*max_waiting", webs.read(refused))
     end
-    assert.is_true(webs.request(web.url .. "/v1/queues/mail/jobs", { method = "POST", body = { jobs = { { body = "hello" } } } }).ok)
+    local put = { method = "POST", body = { jobs = { { body = "hello" } } }, headers = { Authorization = "Bearer " .. TOKEN } }
+    assert.is_true(webs.request(web.url .. "/v1/queues/mail/jobs", put).ok)
     assert.matches("hello", webs.read(poll, "hello"))
     wait_for_places(web, 2)
     assert(poll:write(POLL))

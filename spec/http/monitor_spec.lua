@@ -97,14 +97,15 @@ describe("/metrics", function()
 
   it("is for this machine, or for the holder of the token; /health and /ready are for all", function()
     local web, node = webs.serve({}, { name = "a", transport = "memory", cluster = { members = 3 } })
-    web:get("/*rest", function() return 418 end)
     local function status(path, ...)
       return tonumber(webs.curl("-i", web.url .. path, ...):match("%d%d%d"))
     end
-    assert.same({ 200, 403, 403, 418 }, { status("/metrics"), status("/status", "-H", "Host: other.example"),
+    assert.same({ 200, 403, 403, 404 }, { status("/metrics"), status("/status", "-H", "Host: other.example"),
       status("/metrics", "-H", "X-Forwarded-For: 192.0.2.1"), status("/dashboard") })
     assert.equal("a", webs.request(web.url .. "/status"):json().name)
     assert.is_string(webs.request(web.url .. "/ready"):json().reason)
+    web:get("/*rest", function() return 418 end)
+    assert.same({ 403, 503, 418 }, { status("/metrics"), status("/ready"), status("/dashboard") })
     web = node:http({ listen = ":0", token = "sesame", dashboard = true })
     assert.same({ 401, 401, 200, 200, 200, 503 }, { status("/dashboard/state"), status("/metrics", "-u", "a:wrong"),
       status("/dashboard/state", "-u", "a:sesame"), status("/metrics", "--oauth2-bearer", "sesame"), status("/health"), status("/ready") })

@@ -20,7 +20,7 @@ describe("a trace over HTTP", function()
   end
 
   before_each(function()
-    spans, web = spans_of.collect(), webs.serve({ api = true })
+    spans, web = spans_of.collect(), webs.serve()
     web:get("/orders/:id", function(request)
       return { traceparent = request.headers.traceparent, tracestate = request.headers.tracestate }
     end)
@@ -106,6 +106,7 @@ describe("a trace over HTTP", function()
   end)
 
   it("has no spans of probes, and of the API only within a trace", function()
+    web = webs.serve({ api = true })
     from_outside("/health", { traceparent = spans_of.TRACEPARENT })
     from_outside("/v1/openapi.json")
     from_outside("/v1/openapi.json", { traceparent = spans_of.TRACEPARENT })

@@ -66,13 +66,13 @@ end
 
 ---Refuse a caller without a valid token. Its body is not read.
 ---@param door holt.api.Door
----@param operation holt.api.Operation
+---@param operation holt.api.Operation|nil
 ---@param request any
 ---@param status integer
 ---@param code string
 ---@param text string
 local function turn_away(door, operation, request, status, code, text)
-  local entry = api.audit_entry(operation, request.params, request.headers[AUDIT_HEADER] ~= nil)
+  local entry = operation and api.audit_entry(operation, request.params, request.headers[AUDIT_HEADER] ~= nil)
   if entry then
     audit.refuse_stranger(door.node, { via = "http" }, entry, code)
   end
@@ -80,7 +80,7 @@ local function turn_away(door, operation, request, status, code, text)
 end
 
 ---@param door holt.api.Door
----@param operation holt.api.Operation
+---@param operation holt.api.Operation|nil Nil for the API's description.
 ---@param request any
 ---@return holt.api.Token|nil
 ---@return string? secret
@@ -90,7 +90,7 @@ local function admit(door, operation, request)
     local secret = (headers.authorization or ""):match("^[Bb][Ee][Aa][Rr][Ee][Rr] +(%S+)$")
     local text = secret and "this token is not in the node's file of tokens" or "send the header Authorization: Bearer TOKEN"
     return secret and door.find_token(secret, true) or turn_away(door, operation, request, 401, "permission", text), secret
-  elseif headers.origin or headers["sec-fetch-site"] == "cross-site" or not (door.settings.insecure or origins.is_from_here(request)) then
+  elseif headers.origin or headers["sec-fetch-site"] == "cross-site" or not origins.is_from_here(request) then
     turn_away(door, operation, request, 403, "denied",
       "without tokens (api_tokens) the API answers only programs of this machine: no web page, and no proxy")
   end
@@ -298,6 +298,15 @@ end
 
 local document
 
+---@param door holt.api.Door
+---@param request any
+---@return any ...
+local function describe(door, request)
+  admit(door, nil, request)
+  document = document or require("holt.api.openapi")()
+  return 200, document, { ["Content-Type"] = JSON }
+end
+
 ---Raises an error table if the tokens cannot be read.
 ---@param node holt.Node
 ---@param settings table Those of the server.
@@ -308,9 +317,8 @@ return function(node, settings)
     local find, problem = tokens.open(settings.api_tokens)
     door.find_token = find or calls.fail("invalid", "%s", problem)
   end
-  local routes = { { method = "GET", path = "/v1/openapi.json", handler = function()
-    document = document or require("holt.api.openapi")()
-    return 200, document, { ["Content-Type"] = JSON }
+  local routes = { { method = "GET", path = "/v1/openapi.json", handler = function(request)
+    return conclude(pcall(describe, door, request))
   end } }
   for _, operation in ipairs(api.routes) do
     local method, path, fields = places.of(operation)

@@ -104,6 +104,12 @@ function RouteList:add(method, path, handler)
   insert(self, { owner = owner, method = method, path = path, handler = handler }, #self.entries + 1)
 end
 
+---Whether any route answers. Filters do not count.
+---@return boolean
+function RouteList:has_routes()
+  return not self.router.is_empty
+end
+
 ---Take the place of the list of a former run, with the entries of the modules that have passed to the present run.
 ---@param former holt.RouteList
 function RouteList:succeed(former)

@@ -57,6 +57,9 @@ local WEBSOCKET_RULES = { protocols = { "list" } }
 local LINKS_PATH = "/holt"
 local UNRESERVED = { ["/"] = true, ["/live"] = true } -- Paths of the monitor that any route of the script takes, a wildcard too.
 local NO_LINKS = "this port takes no links; start that node with --http-links, or give node:http the option links = true"
+local OPEN_API = "visitors of this route could use the API on its port; give the server api_tokens, or move the API to --http"
+local OPEN_MONITOR = "visitors of this route could read the node's state on its port; set a token (HOLT_HTTP_TOKEN), "
+  .. "or move monitor and dashboard to --http"
 local LAST_ANSWERS = 0.2 -- seconds for the answers to requests that a drain has canceled
 local BUSY = { reading = true, handling = true, sending = true }
 
@@ -110,6 +113,7 @@ end
 
 local function add(self, name, method, path, handler)
   local problem = type(handler) ~= "function" and "the handler must be a function, got " .. type(handler)
+    or self.settings.route_problem
     or self.routes:add(method, path, handler)
   if problem then
     error(("web:%s: %s"):format(name, problem), 3)
@@ -286,6 +290,9 @@ local function answer(self, request, path, connection)
     return no_route(self, request, path)
   end
   if self.is_api[route.handler] then
+    if self.settings.route_problem and self.routes:has_routes() then -- A reload has brought the API to the routes of a kept module.
+      return self.server:refusal(403, "on a port with routes of the script, the API needs tokens (api_tokens)", nil, "denied")
+    end
     return route.handler(request, connection)
   end
   return route.handler(request)
@@ -302,6 +309,29 @@ local function key_files_of(node, given)
   end
   options.check("node:http: option 'tls'", given, TLS_RULES)
   return { given.certificate or error("node:http: option 'tls' needs a certificate", 3), given.key }
+end
+
+-- What a server lacks to be open to other machines; nil: nothing. With `insecure`, the tokens of the API may guard the monitor too.
+local function lack_of(settings)
+  local has_monitor_token = settings.token or settings.insecure and settings.api_tokens
+  if not settings.tls and not settings.insecure then
+    return "without TLS; give it keys (option 'tls', --keys), or allow that (insecure = true, --insecure)"
+  elseif settings.api and not settings.api_tokens then
+    return "and let anyone use the API; give it tokens (api_tokens, --api-tokens FILE)"
+  elseif settings.monitor and not has_monitor_token then
+    return "and show the node's state to anyone; set a token (HOLT_HTTP_TOKEN), which /health, /live and /ready do not ask for"
+  end
+end
+
+-- Why a server takes no routes of the script; nil: it does. Routes are made for visitors, and a proxy can make those look local.
+local function route_problem_of(settings, given)
+  if settings.api_tokens then
+    return nil
+  elseif settings.api then
+    return OPEN_API
+  elseif not settings.token and (given.monitor or settings.dashboard) then
+    return OPEN_MONITOR
+  end
 end
 
 local function settings_of(given)
@@ -329,16 +359,11 @@ local function settings_of(given)
   settings.dashboard = settings.dashboard or settings.dashboard_actions
   settings.monitor = settings.dashboard or settings.monitor or settings.monitor == nil and settings.is_local
   settings.api = settings.api or settings.api == nil and settings.api_tokens ~= nil
-  local lack = not settings.tls and "without TLS; give it keys (option 'tls', --keys)"
-    or settings.api and not settings.api_tokens and "and let anyone use the API; give it tokens (api_tokens, --api-tokens)"
-    or settings.monitor and not settings.token and "and show the node's state to anyone; set a token (HOLT_HTTP_TOKEN)"
-  if lack and not settings.is_local and not settings.insecure then
-    local text = "HTTP at %s would be open to other machines %s, or allow that (insecure = true, --insecure)"
-    error(errors.new("insecure", text:format(settings.listen, lack)), 0)
-  elseif settings.api and not settings.api_tokens and not settings.is_local then
-    local text = "the API at %s is OPEN: all who reach it can read and write everything; give it tokens (api_tokens)"
-    core.log("warn", text:format(settings.listen))
+  local lack = not settings.is_local and lack_of(settings)
+  if lack then
+    error(errors.new("insecure", ("HTTP at %s would be open to other machines %s"):format(settings.listen, lack)), 0)
   end
+  settings.route_problem = route_problem_of(settings, given)
   return settings
 end
 
@@ -446,7 +471,7 @@ ROUTES = scope.kind({
 ---@field on_links fun(server: holt.HttpServer, takes_links: boolean)
 ---@field settings_of fun(node: holt.Node): table
 ---@field look_at_tokens fun(path: string)
----@field monitor_routes fun(node: holt.Node, settings: holt.WebOptions): table<string, function>
+---@field monitor_routes fun(node: holt.Node, settings: holt.WebOptions, own_routes: holt.RouteList): table<string, function>
 ---@field api_routes fun(node: holt.Node, settings: holt.WebOptions): { method: string, path: string, handler: function }[]
 
 ---Raises like holt.node: wrong options at the caller's line, an address or keys that cannot be used as an error table.
@@ -474,7 +499,7 @@ function M.new(node, given, hooks)
   self.routes = route_list.new(function(handlers, visit)
     return show_requests(self, visit, handlers)
   end)
-  for path, handler in pairs(settings.monitor and hooks.monitor_routes(node, settings) or {}) do
+  for path, handler in pairs(settings.monitor and hooks.monitor_routes(node, settings, self.routes) or {}) do
     self.built_in:add("GET", path, handler)
     self.reserved[path] = not UNRESERVED[path]
   end

@@ -3,6 +3,7 @@
 --
 -- - The node's token (HOLT_HTTP_TOKEN), or without one the request's origin, decides who is answered.
 -- - A port that has only the tokens of the API shows each request what its token may read. Its dashboard needs one of them.
+-- - Beside routes of the script, only the probes answer without a token: a proxy can make that port's visitors look local.
 -- @module holt.monitor
 local base64 = require("holt.base64")
 local core = require("holt.core")
@@ -86,22 +87,29 @@ end
 ---The handlers, by path.
 ---@param node holt.Node
 ---@param settings holt.WebOptions
+---@param own_routes holt.RouteList Those of the script on this port.
 ---@return table<string, function>
-function M.routes(node, settings)
+function M.routes(node, settings, own_routes)
   core.probe_start(node, false)
   local find_token = not settings.token and settings.api_tokens and assert(tokens.open(settings.api_tokens))
+  local is_for_any_origin = settings.insecure and find_token
   -- The rules by which a request is answered; or nil and a refusal.
   local function admit(request, needs_token)
-    if settings.token and not has_token(request, settings.token) then
+    if settings.token then
+      if has_token(request, settings.token) then
+        return privacy.ALL
+      end
       return nil, 401, "this needs the token of the node, as a bearer or as the password of any user", CHALLENGE
-    elseif not settings.token and not settings.insecure and not origins.is_from_here(request) then
+    elseif not find_token and own_routes:has_routes() then
+      return nil, 403, "on a port with routes of the script this needs a token; set HOLT_HTTP_TOKEN, or monitor the node at --http"
+    elseif not is_for_any_origin and not origins.is_from_here(request) then
       return nil, 403, "without a token (HOLT_HTTP_TOKEN) this answers only under the name localhost or 127.0.0.1, in HTTP/1.1, "
         .. "and not through a proxy"
     elseif not find_token then
       return privacy.ALL
     end
     local token = find_token(secret_of(request), true)
-    if needs_token and not token then
+    if not token and (needs_token or own_routes:has_routes()) then
       return nil, 401, "this needs a token of the API (api_tokens), as a bearer or as the password of any user", CHALLENGE
     end
     return token and token.rules or privacy.NOTHING

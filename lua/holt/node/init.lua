@@ -212,10 +212,6 @@ local function start_monitor(node, settings)
       .. "routes, give api or api_tokens to node:http, and not to the node"), 0)
   elseif settings.http then
     local is_outside = not core.address_is_local(settings.http) -- on this machine, `insecure` is about the links alone
-    if is_outside and settings.api and not settings.api_tokens then
-      local text = "the API at %s would let all who reach it read and write everything; give it tokens (api_tokens, --api-tokens FILE)"
-      error(errors.new("insecure", text:format(settings.http)), 0)
-    end
     local keys = settings.http_keys or (is_outside and settings.keys ~= nil)
     local web = node:http({ listen = settings.http, dashboard = true, tls = keys, api = settings.api, api_tokens = settings.api_tokens,
       insecure = is_outside and not keys and settings.insecure, reuse_port = settings.http_reuse_port,

@@ -90,13 +90,13 @@ function Response:close() end
 ---@field listen? string host:port, :port or unix:PATH; port 0 takes a free one. Default "127.0.0.1:8080".
 ---@field tls? boolean|string|{ certificate: string, key?: string } true: the node's keys. Else PEM files; changes take effect within 10 s.
 ---@field reuse_port? boolean Share the port with other nodes of this machine that set it too: docs/use/computing.md.
----@field insecure? boolean May listen outside this machine without TLS, and show the node's state without a token.
+---@field insecure? boolean May listen outside this machine without TLS. It waives [no token](../use/http.md#who-may-see-what).
 ---@field monitor? boolean Serve /metrics, /health, /live, /ready and /status. Default: true on this machine, false outside.
 ---@field dashboard? boolean Serve the paths of `monitor`, and /dashboard, which shows the contents of shared objects.
----@field api? boolean Serve the API for other languages under /v1.
+---@field api? boolean Serve the API for other languages under /v1. Beside routes, or outside this machine, it needs `api_tokens`.
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field dashboard_actions? boolean Let [the dashboard](../run/dashboard.md#actions) steer runs and jobs. Needs `api_tokens`.
----@field token? string What /metrics, /status and /dashboard ask for. Default: `HOLT_HTTP_TOKEN`.
+---@field token? string What /metrics, /status and /dashboard ask for. Beside routes they need a token. Default: `HOLT_HTTP_TOKEN`.
 ---@field origins? string[] Other sites whose pages may use WebSockets and server-sent events, such as "https://example.org"; "*": all.
 ---@field links? boolean|string Take [links of other nodes](../use/transports.md#through-https) at `/holt`, or at this path. The node needs keys.
 ---@field trusted_proxies? string[] Addresses or networks whose `X-Forwarded-For` names the origin of links, besides this machine.

@@ -33,7 +33,8 @@ return {
   full = "Nothing was written. Remove entries or start workers; node:objects() shows the sizes. If the members have the memory, raise the "
     .. "quota with `holt member quota SIZE` or cluster.max_state_bytes (docs/run/full-state.md). If the error names "
     .. "a queue's max_jobs, add workers, raise that option, or give queue:put the option wait.",
-  insecure = "Outside this machine holt needs --keys FILE (docs/run/security.md), or insecure = true where the network is safe.",
+  insecure = "Outside this machine holt needs --keys FILE (docs/run/security.md), or insecure = true where the network is safe. "
+    .. "Monitoring and the API also need their tokens (docs/use/http.md).",
   internal = "This is a bug in holt. Please report it, with the message, the log and the steps that led to it.",
   invalid = "The message says which argument or option is wrong, and what is expected.",
   io = "Disk or network failed; the message has the system's error. After a failed write, restart the node: its disk may be faulty.",
