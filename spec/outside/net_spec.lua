@@ -25,6 +25,51 @@ local function pair(options, address)
   return assert(net.connect(server.address, options)), assert(server:accept(PATIENCE))
 end
 
+describe("a loop over connection:lines", function()
+  it("raises if the stream ends within a line, and leaves its bytes readable", function()
+    local a, b = pair()
+    assert(a:write("remove 7\nremove 12") and a:shutdown())
+    local next_line = b:lines()
+    assert.equal("remove 7", next_line())
+    local _, err = pcall(next_line)
+    assert.equal("end_of_stream", err.code)
+    assert.matches("after 9 bytes.*read_line.*read_all", err.message)
+    assert.equal("remove 12", b:read_all())
+    assert.is_nil(next_line())
+    a:close()
+    b:close()
+  end)
+
+  it("ends quietly at a close of its own side", function()
+    local a, b = pair()
+    assert(a:write("whole\nha") and a:shutdown())
+    local next_line = b:lines()
+    assert.equal("whole", next_line())
+    b:close()
+    assert.is_nil(next_line())
+    a:close()
+  end)
+
+  it("has a server warn once of the incomplete lines of its clients", function()
+    local log = stub(core, "log")
+    finally(function() log:revert() end)
+    local seen = {}
+    local server <close> = assert(net.listen(":0", function(connection)
+      for line in connection:lines() do
+        table.insert(seen, line)
+      end
+    end))
+    for _, text in ipairs({ "1\n", "2\nabc", "3\nde" }) do
+      local client <close> = assert(net.connect(server.address))
+      assert(client:write(text) and client:shutdown())
+      assert.equal("", client:read_all(PATIENCE))
+    end
+    assert.same({ "1", "2", "3" }, seen)
+    assert.stub(log).was_called(1)
+    assert.matches("has dropped an incomplete line.*after 3 bytes", log.calls[1].vals[2])
+  end)
+end)
+
 describe("a connection", function()
   for _, kind in ipairs({ "TCP", "a Unix socket" }) do
     it("is read by line, count and delimiter, and answers after a half-close, over " .. kind, function()

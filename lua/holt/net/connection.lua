@@ -18,6 +18,8 @@ local tls = require("holt.net.tls")
 local M = {}
 
 local PIECE = 256 * 1024 -- bytes that one step of a write hands over
+local CUT_LINE = "connection:lines: the stream from %s ended within a line, after %d byte%s of it; "
+  .. "if the last line needs no newline, loop over read_line, and then call read_all"
 
 ---@class holt.ConnectionState: holt.Connection
 ---@field stream holt.Stream
@@ -29,6 +31,7 @@ local PIECE = 256 * 1024 -- bytes that one step of a write hands over
 ---@field writing holt.WriteLock
 ---@field has_answered boolean It has written since it last read.
 ---@field failure? holt.Error The last error that a call returned.
+---@field cut_line? holt.Error What `lines` has raised because the stream ended within a line.
 ---@field server? holt.ServerState Whose handler has it.
 ---@field holder? table What the script holds in its place.
 ---@field group? holt.ResourceGroup Of the run that owns it.
@@ -157,10 +160,18 @@ function Connection:lines(opts)
   local timeout = arguments.trailing_timeout("connection:lines", opts)
   return function()
     local line, err = self:read_line(timeout)
-    if err and err.code ~= "end_of_stream" and err.code ~= "closed" then
+    if not err or err.code == "closed" then
+      return line
+    elseif err.code ~= "end_of_stream" then
       error(err, 0)
     end
-    return line
+    local unread = self.stream:state()
+    if unread > 0 then -- They are no line: "remove 12" may be the beginning of "remove 1234".
+      self.cut_line = errors.new("end_of_stream", CUT_LINE:format(self:peer(), unread, unread == 1 and "" or "s"))
+      self.failure = self.cut_line
+      error(self.cut_line, 0)
+    end
+    return nil
   end
 end
 

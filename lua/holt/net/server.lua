@@ -119,6 +119,8 @@ function Session.__close(session, failure)
   if raised ~= nil and raised == session.connection.failure then
     if raised.code == "too_large" then
       warn(session.server.port, "has closed a connection: %s", raised.message)
+    elseif raised == session.connection.cut_line then
+      warn(session.server.port, "has dropped an incomplete line: %s", raised.message)
     end
     session.task:cancel()
   end

@@ -131,7 +131,8 @@ function Connection:read_until(delimiter, options) end
 ---@return holt.Error? err timeout, too_large, connection_reset, closed
 function Connection:read_all(options) end
 
----Iterate over the lines. The loop ends at `end_of_stream` and `closed`, and raises other errors.
+---Iterate over the lines. The loop ends at `end_of_stream` and `closed`, and raises other errors. If the stream ends within a line, it
+---raises `end_of_stream`, and `read_all` returns the bytes of that line.
 ---@param options? { timeout?: number } For each line.
 ---@return fun(): string|nil
 function Connection:lines(options) end
