@@ -204,6 +204,72 @@ describe("holt.http.request", function()
     assert.equal("bad_address", code_of(url .. "/go/302?to=file://" .. nodes.write("own", "text")))
   end)
 
+  it("refuses a 301 or 302 to a POST at every hop, and neither repeats the POST nor turns it into a GET", function()
+    local web, arrived = mirror(), {}
+    web:any("/orders", function(r) table.insert(arrived, r.method) end)
+    for _, status in ipairs({ 301, 302 }) do
+      local moved = ("/go/%d?to=%s"):format(status, holt.http.escape("/orders?key=secret"))
+      for _, path in ipairs({ moved, "/go/307?to=" .. holt.http.escape(moved) }) do
+        for _, options in ipairs({ { body = "fig" }, { method = "POST" }, { form = { a = 1 }, stream = true } }) do
+          local _, err = request(web.url .. path, options)
+          assert.same({ "protocol", status, web.url .. "/orders?key=secret" }, { err.code, err.status, err.location })
+          assert.is_false(holt.errors.is_transient(err))
+          assert.matches("/orders, and may have processed the request.*new URL.*redirects = 0", err.message)
+        end
+      end
+      assert.equal(status, request(web.url .. moved, { body = "fig", redirects = 0 }).status)
+    end
+    assert.same({}, arrived)
+    assert.equal(204, request(web.url .. "/go/303?to=" .. holt.http.escape("/go/302?to=/orders"), { body = "fig" }).status)
+    assert.same({ "GET" }, arrived)
+  end)
+
+  it("takes neither a body nor a header from https to http, at any hop", function()
+    local authority = keys.authority()
+    local plain, arrived = mirror(), {}
+    plain:any("/pay", function(r) table.insert(arrived, r.method .. r.body .. (r.headers.x or r.headers.authorization or "")) end)
+    local secure = webs.serve({ tls = authority:issue("localhost") }):any("/:status", function(r)
+      return tonumber(r.params.status), "", { Location = r.query.to or plain.url .. "/pay" }
+    end)
+    local site = secure.url:gsub("127.0.0.1", "localhost")
+    local function send(url, options)
+      options.authority = authority.folder .. "/ca.pem"
+      return request(url, options)
+    end
+    for _, case in ipairs({
+      { site .. "/307", { body = "card" } },
+      { site .. "/307", { body = ("card"):gmatch(".") } },
+      { site .. "/308", { method = "PUT", form = { card = 1 } } },
+      { site .. "/302", { headers = { X = "key" } } },
+      { site .. "/303", { body = "card", headers = { X = "key" } } },
+      { site .. "/308?to=/307", { body = "card" } },
+      { plain.url .. "/go/302?to=" .. site .. "/302", { headers = { X = "key" } } },
+    }) do
+      local _, err = send(case[1], case[2])
+      assert.same({ "no_tls", plain.url .. "/pay" }, { err.code, err.location }, case[1])
+    end
+    assert.same({}, arrived)
+    assert(send(site .. "/302", { headers = { Authorization = "me" } }))
+    assert(send(site .. "/303", { body = "card", headers = { Authorization = "me", ["Content-Type"] = "text/csv" } }))
+    assert.same({ "GET", "GET" }, arrived)
+  end)
+
+  it("follows a redirect alike with and without a header of the script", function()
+    local web, other = mirror(), mirror()
+    local function login(r) return r.path .. " " .. tostring(r.headers.authorization) end
+    web:get("/a b", login)
+    other:get("/a b", login)
+    local function seen(location, headers)
+      local url = web.url:gsub("//", "//ada:fig@") .. "/go/302"
+      return assert(request(url, { query = { to = location }, headers = headers })).body
+    end
+    for _, headers in ipairs({ {}, { X = "1" } }) do
+      assert.equal("/a b Basic YWRhOmZpZw==", seen("/a b", headers))
+      assert.equal("/a b Basic YWRhOmZpZw==", seen(web.url .. "/a b", headers))
+      assert.equal("/a b nil", seen(other.url .. "/a b", headers))
+    end
+  end)
+
   it("gives up on a body that never comes, as the server does when its client has left", function()
     local web, gone = webs.serve({ handler_timeout = 0.1 }), core.gate()
     local function never() core.gate():wait() end

@@ -73,6 +73,7 @@ for _, kind in ipairs { "sim", "real" } do
       ["'/a/b/307', { body = 'x' }"] = "200 POST x nil",
       ["'/a/b/308', { method = 'PUT', body = 'x' }"] = "200 PUT x nil",
       ["'/a/b/302', { redirects = 0 }"] = "302 ",
+      ["'/a/b/302', { body = 'x' }"] = "protocol",
       ["'/loop'"] = "limit",
       ["'/long'"] = "200 600000",
       ["'/long', { max_bytes = 9 }"] = "too_large",

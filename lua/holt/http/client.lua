@@ -4,7 +4,7 @@
 -- - The caller's task does the rest: it feeds a streamed body, and takes the response.
 -- - The caller is canceled, or fails: its transfer is closed. One that is collected unread is closed, too.
 -- - A request that is not idempotent gets no response: it is not sent again, and the error is `unknown`.
--- - With the option `tls`, redirects are followed here: each must keep to TLS, and `tls.name` is only for the first site.
+-- - libcurl follows the redirects of a plain GET or HEAD. Those of other requests are followed here, where each hop is checked.
 -- @module holt.http.client
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
@@ -16,6 +16,7 @@ local json = require("holt.json")
 local link_tls = require("holt.link.tls")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
+local origins = require("holt.http.origins")
 local pem = require("holt.util.pem")
 local secret = require("holt.util.secret")
 local syntax = require("holt.http.syntax")
@@ -43,8 +44,7 @@ local RULES = {
   max_bytes = { "integer", min = 0 },
 }
 
--- libcurl follows the redirects of these methods. It would repeat any other even after 303, and without its body.
-local FOLLOWED = { GET = true, HEAD = true, POST = true }
+local CREDENTIALS = { authorization = true, cookie = true, host = true } -- No redirect takes these headers to another site.
 
 local multi, poller, is_driven
 local gates, started = {}, 0 -- of the transfers that a task waits for, by number
@@ -303,6 +303,18 @@ local function for_libcurl(lines, has_body)
   return kept
 end
 
+---Whether a redirect to another site would take along a body or a header of the script.
+---@param opts holt.HttpRequestOptions
+---@return boolean
+local function has_content(opts)
+  for name in pairs(opts.headers or {}) do
+    if not CREDENTIALS[name:lower()] then
+      return true
+    end
+  end
+  return opts.body ~= nil or opts.form ~= nil
+end
+
 -- The options of libcurl, by its names.
 local function settings_of(url, method, body, body_type, opts, span)
   local headers = opts.headers
@@ -317,6 +329,9 @@ local function settings_of(url, method, body, body_type, opts, span)
   lines[#lines + 1] = body and not given["content-type"] and "Content-Type: " .. body_type or nil
   lines[#lines + 1] = not given.expect and "Expect:" or nil -- libcurl would wait a second for servers that ignore it
   local is_streamed = type(body) == "function"
+  -- libcurl would turn a POST into a GET after 301, repeat other methods after 303, and take content from https to http.
+  local is_read = method == "GET" or method == "HEAD"
+  local is_plain_read = is_read and not opts.tls and not has_content(opts)
   return {
     URL = url,
     PROTOCOLS_STR = "http,https",
@@ -328,7 +343,7 @@ local function settings_of(url, method, body, body_type, opts, span)
     HTTPHEADER = lines,
     USERAGENT = "holt/" .. core.version,
     ACCEPT_ENCODING = "",
-    FOLLOWLOCATION = opts.redirects ~= 0 and FOLLOWED[method] and not opts.tls and 1 or 0,
+    FOLLOWLOCATION = is_plain_read and opts.redirects ~= 0 and 1 or 0,
     MAXREDIRS = opts.redirects or defaults.http_request.redirects,
     SUPPRESS_CONNECT_HEADERS = 1,
     TCP_KEEPALIVE = 1,
@@ -364,7 +379,6 @@ local function set_tls(settings, given)
   end
 end
 
-local CREDENTIALS = { authorization = true, cookie = true, host = true }
 local IDEMPOTENT = { GET = true, HEAD = true, PUT = true, DELETE = true, OPTIONS = true, TRACE = true }
 
 ---@param url string
@@ -373,10 +387,35 @@ local function site_of(url)
   return url:match("^.-//[^/?#]*")
 end
 
--- Follow a redirect as browsers do.
+---@param url string
+---@return string origin Its scheme, host and port, as browsers write them.
+local function origin_of(url)
+  return origins.normalize(((site_of(url) or ""):gsub("//.*@", "//")))
+end
+
+---@param call table
+---@param code string
+---@param status string
+---@param to string
+---@param why string
+---@return nil, holt.Error
+local function refuse_redirect(call, code, status, to, why)
+  local message = ("%s: the server redirects with %s to %s%s"):format(call.label, status, secret.hide_url(to), why)
+  return note_failure(call, errors.new(code, message, { status = tonumber(status), location = to, may_have_run = true }))
+end
+
+local MOVED_POST = ", and may have processed the request, so it is neither sent again nor turned into a GET; "
+  .. "if the address has moved, post to the new URL; if the redirect is the answer, pass redirects = 0 and GET its location"
+local LEAVES_TLS = ", where the body or the headers would travel without TLS; "
+  .. "mend the server's redirect, or pass redirects = 0 and follow it yourself"
+
+-- Follow a redirect as browsers do, unless that would lose a POST or send content without TLS.
 local function follow(call, method, status, from, to, opts)
-  local again, is_same_site = tables.merged(opts), site_of(from) == site_of(to)
-  local drops_body = status == "303" and method ~= "HEAD" or method == "POST" and status < "303"
+  local again, is_same_site = tables.merged(opts), origin_of(from) == origin_of(to)
+  local drops_body = status == "303" and method ~= "HEAD"
+  if method == "POST" and (status == "301" or status == "302") then
+    return refuse_redirect(call, "protocol", status, to, MOVED_POST)
+  end
   again.redirects, again.timeout = (opts.redirects or defaults.http_request.redirects) - 1, math.max(0.001, call.deadline - core.now())
   again.headers, again.query = {}, nil
   for name, value in pairs(opts.headers or {}) do
@@ -389,19 +428,27 @@ local function follow(call, method, status, from, to, opts)
   end
   if drops_body then
     again.method, again.body, again.form = "GET", nil, nil
-  elseif type(call.source) == "function" then
+  end
+  local leaves_tls = from:lower():find("^https:") and to:lower():find("^http:")
+  if leaves_tls and has_content(again) then
+    return refuse_redirect(call, "no_tls", status, to, LEAVES_TLS)
+  elseif not drops_body and type(call.source) == "function" then
     return fail(call, "unsupported", "it is redirected, and a streamed body cannot be sent twice")
+  elseif is_same_site and not site_of(to):find("@") then -- The URL's user and password hold for the whole site.
+    to = site_of(from) .. to:sub(#site_of(to) + 1)
   end
   close(call)
   if call.span then
     call.span:finish()
   end
-  local response, err = M.request(to, again)
+  local response, err = M.request(to:gsub(" ", "%%20"), again)
   if response and again.redirects == 0 and response.status // 100 == 3 and response.headers.location then
     response:close()
     return fail(call, "limit", "too many redirects (option 'redirects')")
-  elseif err and not IDEMPOTENT[method] then
+  elseif err and not err.location and not IDEMPOTENT[method] then
     return in_doubt(err)
+  elseif streams[response] then
+    streams[response].timeout = call.timeout -- Each read has the whole timeout.
   end
   return response, err
 end
@@ -463,9 +510,12 @@ function M.request(url, opts)
     require("holt.http.spans").received(span, tonumber(status) --[[@as integer]])
   end
   local headers = syntax.decode_headers(head)
-  if settings.FOLLOWLOCATION == 0 and opts.redirects ~= 0 and headers.location and status:find("^30[12378]$") then
+  local is_redirect = status:find("^30[12378]$") and (headers.location or "") ~= ""
+  if is_redirect and settings.FOLLOWLOCATION == 0 and opts.redirects ~= 0 then
     local _, err = read_body(call, defaults.http_request.max_bytes) -- libcurl resolves the location at the end
-    if err then
+    if err and not IDEMPOTENT[method] then
+      return in_doubt(err)
+    elseif err then
       return nil, err
     end
     local to = select(3, call.transfer:head()) or headers.location

@@ -1,4 +1,4 @@
---- Which sites' pages may use a WebSocket or read server-sent events. Browsers name the site in the header Origin. Pure.
+--- Which sites' pages may use a WebSocket, read server-sent events or post a form. Browsers name the site in the header Origin. Pure.
 -- @module holt.http.origins
 local core = require("holt.core")
 
@@ -8,9 +8,13 @@ local DEFAULT_PORTS = { http = ":80", https = ":443" }
 local USUAL_HEADERS = { host = true, connection = true, accept = true, ["accept-encoding"] = true, ["content-length"] = true,
   ["content-type"] = true, ["user-agent"] = true, ["idempotency-key"] = true, ["idempotency-ttl"] = true }
 local PROXY_HEADERS = { forwarded = true, via = true, ["x-real-ip"] = true }
+-- A browser sends a POST with one of these types, or with none, without a preflight request.
+local FORM_TYPES = { [""] = true, ["text/plain"] = true, ["application/x-www-form-urlencoded"] = true, ["multipart/form-data"] = true }
 
--- As browsers write an origin: in lower case, without a default port and a final slash.
-local function normalize(origin)
+---As browsers write an origin: in lower case, without a default port and a final slash.
+---@param origin string
+---@return string
+function M.normalize(origin)
   local text = origin:lower():gsub("/$", "")
   local port = DEFAULT_PORTS[text:match("^%a+")]
   return port and text:sub(-#port) == port and text:sub(1, -#port - 1) or text
@@ -20,7 +24,7 @@ end
 local function admitted(origin, list)
   local found
   for _, entry in ipairs(list or {}) do
-    if normalize(entry) == normalize(origin) then
+    if M.normalize(entry) == M.normalize(origin) then
       return origin
     end
     found = entry == "*" and entry or found
@@ -38,7 +42,24 @@ function M.is_welcome(headers, list)
     return true
   end
   local scheme = origin:lower():match("^https?://")
-  return scheme ~= nil and headers.host ~= nil and normalize(origin) == normalize(scheme .. headers.host)
+  return scheme ~= nil and headers.host ~= nil and M.normalize(origin) == M.normalize(scheme .. headers.host)
+end
+
+---Whether a browser has sent this POST without a preflight request, for a page of another site that the list does not admit.
+---The header Host decides nothing here, because a plain reverse proxy rewrites it.
+---@param headers table<string, string>
+---@param list? string[] The option `origins`.
+---@return boolean
+function M.is_foreign_form(headers, list)
+  if headers["sec-fetch-site"] ~= "cross-site" then
+    return false
+  end
+  local media_type = (headers["content-type"] or ""):lower():match("^[^;,%s]*")
+  local has_bearer_token = (headers.authorization or ""):lower():find("^bearer ") ~= nil -- A browser never adds one by itself.
+  if has_bearer_token or not FORM_TYPES[media_type] then
+    return false
+  end
+  return not admitted(headers.origin or "null", list)
 end
 
 ---The headers that let a page of the list read a response. Only a site that the list names may send cookies with its request.

@@ -310,6 +310,8 @@ holt.log = log
 ---@field may_have_run? boolean From `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run.
 ---From `log:emit`: the entry is written, or may yet be.
 ---@field remote? { code: string, message: string } With `remote_error`: the error that the other handler raised, if it has a code.
+---@field status? integer From the HTTP client: the status of a redirect that it refuses, or of a failed WebSocket handshake.
+---@field location? string From `holt.http.request`: the URL of a redirect that it refuses.
 ---@field done? integer The entries that a bulk write had written before it failed.
 ---@field undelivered? integer From `node:close`: events that were not acknowledged, counted for each peer.
 ---@field hash? string From `log:emit`: the entry, which is on this disk.

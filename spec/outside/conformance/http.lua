@@ -130,7 +130,7 @@ column.own = {
   name = function()
     local files = certificates.get()
     local other = start_tls(files, "")
-    local server = start_tls(files, ([[absolute_redirect off; location /near { return 302 /echo?near; } location /kept { return 307 /echo; }
+    local server = start_tls(files, ([[absolute_redirect off; location /near { return 303 /echo?near; } location /kept { return 307 /echo; }
       location /far { return 302 https://127.0.0.1:%d/echo; }]]):format(other.port))
     local function request(name, path, options)
       return rows.client(column, server, { host = "127.0.0.1", tls = { authority = files.authority, name = name } }):request(path, options)

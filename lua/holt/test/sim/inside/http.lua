@@ -14,7 +14,7 @@ local urls = require("holt.connector.url")
 local BUFFER_BYTES, HEAD_BYTES = 256 * 1024, 256 * 1024
 local PORTS = { http = 80, https = 443 }
 local IDEMPOTENT = { GET = true, HEAD = true, PUT = true, DELETE = true, OPTIONS = true, TRACE = true }
-local REDIRECTS = { [301] = "GET", [302] = "GET", [303] = "GET", [307] = "same", [308] = "same" } -- what becomes of a POST
+local REDIRECTS = { [301] = true, [302] = true, [303] = true, [307] = true, [308] = true }
 local CREDENTIALS = { authorization = true, cookie = true, host = true }
 
 -- --- URLs ---------------------------------------------------------------------------------------------------------
@@ -191,14 +191,10 @@ local function read_body(self, headers)
   until length == 0
 end
 
-local function follow(request, status, location, left)
+local function follow(request, location, left)
   local url = parse(location) or fail("bad_address", "it is redirected to something that is not an HTTP URL")
   if left == 0 then
     fail("limit", "too many redirects (option 'redirects')")
-  elseif request.method == "POST" and REDIRECTS[status] == "GET" then
-    request.method, request.body, request.length = "GET", nil, nil
-  elseif request.length and not request.body then
-    fail("protocol", "it is redirected, and a streamed body cannot be sent twice")
   end
   request.url, request.is_first_site = url, url.site == request.first_site
 end
@@ -219,7 +215,7 @@ local function exchange(self, url)
       return request.method == "HEAD" or status < 200 or status == 204 or status == 304 or read_body(self, headers)
     end
     self.stream:close()
-    follow(request, status, location, left)
+    follow(request, location, left)
   end
 end
 
