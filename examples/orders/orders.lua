@@ -39,6 +39,12 @@ node:queue("payment-runs"):work(database.archive)
 
 local web = node:http { listen = config.listen, max_body_bytes = 64 * 1024, monitor = true, token = config.admin_token }
 
+-- The text of an error names the database's address and constraints, so only the log gets it.
+local function unavailable(err)
+  holt.log.warn("the database has failed: " .. tostring(err))
+  return 503, { error = "try again later" }
+end
+
 -- The answer is 2xx only when the database has committed the order. After 503 the sender repeats the webhook.
 web:post("/webhooks/orders", function(request)
   local is_signed, why = webhook.verify(request, config.webhook_secret)
@@ -56,7 +62,7 @@ web:post("/webhooks/orders", function(request)
   local outcome, err = database.place(order)
   webhooks:add(1, { outcome = outcome or "failed" })
   if not outcome then
-    return 503, { error = assert(err).message }
+    return unavailable(err)
   end
   return outcome == "accepted" and 202 or 200, { id = order.id }
 end)
@@ -71,7 +77,7 @@ web:get("/orders/:id", function(request)
 
   local row, database_error = database.find(id)
   if database_error then
-    return 503, { error = database_error.message }
+    return unavailable(database_error)
   elseif not row then
     return 404, { error = "no such order" }
   elseif row.state ~= "open" then

@@ -45,6 +45,9 @@ When a handler returns `nil, err`, the code decides the status. Any other code, 
 client gets 500 without details. `may_have_run` in the answer means that the handler was entered, even if the call that failed in it did
 nothing.
 
+For an error that holt has made, `error` in the answer is only the status's standard phrase, except with `schema`. The log has the text: as
+a warning once a minute for each route with 5xx, and at the level `debug` with 4xx. The script's own errors keep their text.
+
 | status | `err.code` |
 |---|---|]],
 

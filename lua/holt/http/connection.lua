@@ -5,6 +5,7 @@
 --
 -- - A request is malformed, too large or too slow: its status goes out, and what still comes is read for a moment and dropped,
 --   because closing at once would reset the connection before the client has the answer.
+-- - The script passes on an error of holt: the client gets its code, and the log its text.
 -- - A handler raises: 500, and an `error` event. It takes too long: the server cancels it, 504.
 -- - The client reads nothing for `write_timeout`, or a streamed body fails: the connection is reset, so the client sees the loss.
 -- @module holt.http.connection
@@ -42,6 +43,7 @@ local STATUSES = {
 ---@field at integer
 ---@field peer string
 ---@field label? string That of its route.
+---@field is_in_script? boolean The answer comes from a filter or route of the script, and not from the API or the monitor.
 ---@field watcher? holt.Task Of `watch_departure`.
 ---@field recheck? fun() The server calls it once a second or more often, until the request has its answer. It must not wait.
 local Connection = {}
@@ -214,6 +216,35 @@ Connection.TAKE_OVER = {}
 ---What a route returns, with JSON text and an optional integer as its ETag, for the status 200.
 Connection.JSON_TEXT = {}
 
+---@param err holt.Error|{ http_status?: integer }
+---@return integer|nil status Nil if the error counts as raised.
+local function status_of(err)
+  if err.full_queue and err.http_status then -- A batch that can never fit has its own status.
+    return err.http_status
+  end
+  return STATUSES[err.code]
+end
+
+---The error that the client gets for a returned one. The text of an error of holt may name addresses, secret paths and constraints
+---of a database, so only the log gets it. The text of `schema` describes the client's own data.
+---@param self holt.HttpConnection
+---@param returned any
+---@return any
+local function for_visitor(self, returned)
+  local err = errors.as_returned(returned) or returned
+  local status = self.is_in_script and errors.is_own(err) and status_of(err)
+  if not status or err.code == "schema" then
+    return returned
+  end
+  local what = ("%s: the handler of %s"):format(self.server.node.name, self.label)
+  if status >= 500 then
+    invoke.log_failure(what, err)
+  else
+    core.log("debug", ("%s returned an error: %s"):format(what, errors.text(err)))
+  end
+  return errors.new(err.code, responses.REASONS[status], { full_queue = err.full_queue, http_status = status })
+end
+
 local function encode(status, body, headers)
   if status == Connection.JSON_TEXT then
     return 200, responses.json_head(body, headers), body
@@ -221,10 +252,7 @@ local function encode(status, body, headers)
     return status, body
   elseif status == nil and body ~= nil then
     local err = errors.as_returned(body) or body
-    status = errors.is(err) and STATUSES[err.code] or error(body, 0)
-    if err.full_queue then -- A batch that can never fit has its own status.
-      status = err.http_status or status
-    end
+    status = errors.is(err) and status_of(err) or error(body, 0)
     body = select(2, responses.refusal(status, err.message))
     body.code, body.may_have_run = err.code, invoke.for_caller(err).may_have_run
   elseif status == nil or status == true then
@@ -243,6 +271,9 @@ end
 
 local function handle(self, request, path)
   local status, body, headers = self.server.answer(request, path, self)
+  if status == nil and body ~= nil then
+    body = for_visitor(self, body)
+  end
   local refusal = status == Connection.TAKE_OVER and self.server:move(self, "waiting")
   if refusal then
     return encode(self.server:refusal(503, refusal, responses.RETRY_SOON))
@@ -253,8 +284,9 @@ end
 local function after_failure(self, failure)
   local value = failure.value
   if errors.as_returned(value) and STATUSES[value.code] then
-    return nil, value
+    return nil, for_visitor(self, value)
   elseif errors.is(value) and value.http_status then
+    value = value.full_queue and for_visitor(self, value) or value -- The other refusals describe the request.
     return self.server:refusal(value.http_status, value.message, nil, value.code)
   elseif self.is_overdue then
     local text = ("the handler did not return within %g s (handler_timeout)"):format(self.server.settings.handler_timeout)

@@ -20,6 +20,9 @@ local DAYS = { "Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat" } -- os.date woul
 local MONTHS = { "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec" }
 local JSON, TEXT = "Content-Type: application/json\r\n", "Content-Type: text/plain; charset=utf-8\r\n"
 
+---The standard phrase of each status.
+M.REASONS = REASONS
+
 ---The headers of a 503 whose cause passes by itself.
 M.RETRY_SOON = { ["Retry-After"] = "1" }
 

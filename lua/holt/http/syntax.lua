@@ -195,6 +195,17 @@ local function name_of(parameters, key)
   return name and not name:find("%c") and name or parameters[key] and (parameters[key]:gsub("%%22", '"'))
 end
 
+---Cut a name that would leave a directory to its last segment. Others keep their slashes, as the files of an uploaded directory need.
+---@param filename string
+---@return string
+local function confined(filename)
+  if not filename:find("^/") and not ("/" .. filename .. "/"):find("/../", 1, true) then
+    return filename
+  end
+  local last = filename:match("^.*/(.*)$") or filename
+  return last == ".." and "" or last
+end
+
 ---The fields of multipart/form-data, as decode_query gives them; a file is a table.
 ---@param body string
 ---@param boundary string|nil
@@ -221,7 +232,7 @@ function M.decode_multipart(body, boundary)
     if not name then
       return nil, "a part has no name"
     end
-    add(first, all, name, filename and { filename = filename, type = headers["content-type"], body = content } or content)
+    add(first, all, name, filename and { filename = confined(filename), type = headers["content-type"], body = content } or content)
     at = ends + #mark - 1
   end
   return nil, TOO_MANY

@@ -19,12 +19,14 @@ local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
+local origins = require("holt.http.origins")
 local records = require("holt.script.records")
 local responses = require("holt.http.response")
 local route_list = require("holt.http.route_list")
 local router = require("holt.http.router")
 local scope = require("holt.script.scope")
 local secret = require("holt.util.secret")
+local show = require("holt.util.show")
 
 local M = {}
 
@@ -54,16 +56,23 @@ local RULES = {
 local TLS_RULES = { certificate = { "string" }, key = { "string" } }
 local SUBJECT_RULES = { hear = { "string|list" }, emit = { "string|list" } }
 local WEBSOCKET_RULES = { protocols = { "list" } }
+local FORM_RULES = { origins = { "list" } }
 local LINKS_PATH = "/holt"
 local UNRESERVED = { ["/"] = true, ["/live"] = true } -- Paths of the monitor that any route of the script takes, a wildcard too.
 local NO_LINKS = "this port takes no links; start that node with --http-links, or give node:http the option links = true"
 local OPEN_API = "visitors of this route could use the API on its port; give the server api_tokens, or move the API to --http"
 local OPEN_MONITOR = "visitors of this route could read the node's state on its port; set a token (HOLT_HTTP_TOKEN), "
   .. "or move monitor and dashboard to --http"
+local NIL_FILTER = "web:before: this filter has returned nil, so the request got 403; return true to continue, or false to refuse"
+local FOREIGN_FORM = "a POST from a page of another site got 403; to accept the forms of %s, give the route the option origins"
+local ORIGIN_SHOWN = 200 -- bytes
 local LAST_ANSWERS = 0.2 -- seconds for the answers to requests that a drain has canceled
 local BUSY = { reading = true, handling = true, sending = true }
 
 local servers = setmetatable({}, { __mode = "k" }) -- node -> its servers, as a set
+
+-- The script's routes, by their handlers, which pass from one server to the next with a kept module.
+local script_routes = setmetatable({}, { __mode = "k" }) ---@type table<function, { place: string, origins?: string[] }>
 
 local function setting(node, name)
   return (node:settings()[name] or {}).value
@@ -111,16 +120,17 @@ local function recorded(self, kind, name, f)
   end
 end
 
-local function add(self, name, method, path, handler)
+local function add(self, name, method, path, handler, form_origins)
   local problem = type(handler) ~= "function" and "the handler must be a function, got " .. type(handler)
     or self.settings.route_problem
     or self.routes:add(method, path, handler)
   if problem then
     error(("web:%s: %s"):format(name, problem), 3)
   end
+  script_routes[handler] = { place = options.script_line() or "script", origins = form_origins }
 end
 
-for name, method in pairs({ get = "GET", post = "POST", put = "PUT", patch = "PATCH", delete = "DELETE", any = "*" }) do
+for name, method in pairs({ get = "GET", put = "PUT", patch = "PATCH", delete = "DELETE" }) do
   Web[name] = function(self, path, handler)
     check_self(self, name)
     add(self, name, method, path, recorded(self, "route", ("%s %s"):format(method, path), handler))
@@ -128,13 +138,41 @@ for name, method in pairs({ get = "GET", post = "POST", put = "PUT", patch = "PA
   end
 end
 
+for name, method in pairs({ post = "POST", any = "*" }) do
+  Web[name] = function(self, path, handler, opts)
+    check_self(self, name)
+    local form_origins = options.check_trailing("web:" .. name, opts, FORM_RULES).origins
+    add(self, name, method, path, recorded(self, "route", ("%s %s"):format(method, path), handler), form_origins)
+    return self
+  end
+end
+
+---Pass on the results of a filter. A nil without an error comes from a check that has failed, as in `return known[token]`.
+---@param place string That of the filter.
+---@param ... any
+---@return any ...
+local function verdict(place, ...)
+  local status, err = ...
+  if select("#", ...) == 0 then
+    return true
+  elseif status == nil and err == nil then
+    options.warn(NIL_FILTER, place)
+    return false
+  end
+  return ...
+end
+
 function Web:before(f)
   check_self(self, "before")
-  f = recorded(self, "route", "web:before", f)
+  f = callable.to_function(f)
   if type(f) ~= "function" then
     error("web:before: expected a function, got " .. type(f), 2)
   end
-  self.routes:add(nil, nil, f)
+  local place = core.place_of(f)
+  local filter = recorded(self, "route", "web:before", f)
+  self.routes:add(nil, nil, function(request)
+    return verdict(place, filter(request))
+  end)
   return self
 end
 
@@ -274,18 +312,26 @@ local function answer(self, request, path, connection)
   end
   connection.web, connection.route = self, route
   request.params, connection.label = params, route and route.label or "web:before"
+  local own = route and script_routes[route.handler]
+  if own and request.method == "POST" and origins.is_foreign_form(request.headers, own.origins or self.settings.origins) then
+    local origin = show.line(show.cut(request.headers.origin or "null", ORIGIN_SHOWN))
+    options.warn(FOREIGN_FORM:format(origin), ("%s: %s"):format(own.place, route.label))
+    return self.server:refusal(403, "this route takes no forms from other sites")
+  end
   if self.node.cluster_settings.has_cluster and needs_barrier(self, route, path) then
     core.hold_outside_input(self.node)
   end
+  connection.is_in_script = true
   local filters = self.routes.filters
   for i = 1, #filters do
     local status, body, headers = filters[i](request)
     if status == false then
       return self.server:refusal(403, "this request is not allowed")
-    elseif status ~= true and (status ~= nil or body ~= nil) then
+    elseif status ~= true then
       return status, body, headers
     end
   end
+  connection.is_in_script = own ~= nil
   if not route then
     return no_route(self, request, path)
   end
@@ -522,6 +568,6 @@ function M.servers(node)
   return servers[node] or {}
 end
 
-options.take_none(Web, "web:", "get post put patch delete any before files events")
+options.take_none(Web, "web:", "get put patch delete before files events")
 
 return M

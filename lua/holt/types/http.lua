@@ -19,7 +19,7 @@ local http = {}
 ---A body of the type application/x-www-form-urlencoded. A list repeats its name; other tables take brackets: `items[0][price]=3`.
 ---@field form? table<string, any>
 ---@field timeout? number Seconds for the whole request; with `stream`, for the headers and for each read. Default 30.
----@field redirects? integer How many are followed; with 0 the redirect is the response. Default 10.
+---@field redirects? integer How many are [followed](../use/http.md#redirects); with 0 the redirect is the response. Default 10.
 ---@field proxy? string Its URL; "" for none. Default: what `http_proxy`, `https_proxy` and `no_proxy` say.
 ---With it, a URL or a redirect with `http://` fails with `no_tls`. `name` also counts for `no_proxy`, but not for the header `Host`. A
 ---redirect to another site keeps all fields but `name`.
@@ -35,7 +35,7 @@ local http = {}
 ---@param url string
 ---@param options? holt.HttpRequestOptions
 ---@return holt.HttpResponse|nil response
----@return holt.Error? err bad_address, unknown_host, connection_refused, connection_reset, wrong_authority, wrong_name, timeout, unknown, too_large, limit
+---@return holt.Error? err bad_address, unknown_host, connection_refused, connection_reset, wrong_authority, wrong_name, timeout, unknown, too_large, limit, no_tls, protocol
 function http.request(url, options) end
 
 ---@class holt.WebSocketOptions
@@ -97,7 +97,8 @@ function Response:close() end
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field dashboard_actions? boolean Let [the dashboard](../run/dashboard.md#actions) steer runs and jobs. Needs `api_tokens`.
 ---@field token? string What /metrics, /status and /dashboard ask for. Beside routes they need a token. Default: `HOLT_HTTP_TOKEN`.
----@field origins? string[] Other sites whose pages may use WebSockets and server-sent events, such as "https://example.org"; "*": all.
+---Other sites whose pages may post forms, and use WebSockets and server-sent events, such as "https://example.org"; "*": all.
+---@field origins? string[]
 ---@field links? boolean|string Take [links of other nodes](../use/transports.md#through-https) at `/holt`, or at this path. The node needs keys.
 ---@field trusted_proxies? string[] Addresses or networks whose `X-Forwarded-For` names the origin of links, besides this machine.
 ---Connections with a request in progress. Beyond that, the oldest incomplete request is closed, or else the answer is 503. Default 1024.
@@ -135,11 +136,13 @@ local Web = {}
 ---@return holt.Web self
 function Web:get(path, handler) end
 
----Answer POST.
+---Answer POST. A form of another site gets 403 before any filter runs, unless `origins` admits its `Origin`. That is a POST with
+---`Sec-Fetch-Site: cross-site` and no bearer token, whose type is absent, `text/plain` or that of a form.
 ---@param path string
 ---@param handler fun(request: holt.HttpRequest): ...
+---@param options? { origins?: string[] } Other sites whose pages may post forms to this route. It replaces the server's `origins`.
 ---@return holt.Web self
-function Web:post(path, handler) end
+function Web:post(path, handler, options) end
 
 ---Answer PUT.
 ---@param path string
@@ -162,10 +165,11 @@ function Web:delete(path, handler) end
 ---Answer every method that has no route of its own.
 ---@param path string
 ---@param handler fun(request: holt.HttpRequest): ...
+---@param options? { origins?: string[] } Other sites whose pages may post forms to this route. It replaces the server's `origins`.
 ---@return holt.Web self
-function Web:any(path, handler) end
+function Web:any(path, handler, options) end
 
----Run `f` before every route. With nothing or `true` the request continues, `false` is 403, anything else is the response.
+---Run `f` before every route. With `true` or no value the request continues. `false` and `nil` give 403; anything else is the response.
 ---@param f fun(request: holt.HttpRequest): ...
 ---@return holt.Web self
 function Web:before(f) end
@@ -219,7 +223,8 @@ function Request:form() end
 
 ---A file in a form.
 ---@class holt.Upload
----@field filename string As the client says it: not a path to trust.
+---As the client says it: not a path to trust. A name that begins with `/` or has a segment `..` is cut to its last segment, and `..` to "".
+---@field filename string
 ---@field type? string
 ---@field body string
 
