@@ -5,8 +5,11 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local options = require("holt.util.options")
 local reader = require("holt.util.json_reader")
+local wide = require("holt.util.wide")
 
 local M = {}
+
+local DECODE_RULES = { wide = { "string", values = { "text", "float" } } }
 
 M.null = core.null
 
@@ -43,24 +46,37 @@ end
 ---@return string|nil text
 ---@return holt.Error? err `codec`: NaN, infinity, a cycle, a function and their like have no JSON form.
 function M.encode(value)
-  local text, problem, collision = core.json_encode(value, 1)
+  local text, problem = core.json_encode(value, 1)
   if not text then
     return errors.fail("codec", "json: " .. problem:gsub("^argument 1[:,] ", "", 1))
-  elseif collision then
-    require("holt.util.json_keys").warn_of_collision(collision)
   end
   return text
 end
 
 ---Turn JSON text into a value.
 ---@param text string
+---@param opts? holt.JsonDecodeOptions Any other value than a table is ignored, as the second result of `gsub` must be.
 ---@return any value nil on failure; null is holt.null.
 ---@return holt.Error? err `codec`
-function M.decode(text)
+function M.decode(text, opts)
   if type(text) ~= "string" then
     error(("bad argument #1 to 'decode' (string expected, got %s)"):format(type(text)), 2)
   end
-  return reader.decode(text)
+  local form = type(opts) == "table" and options.check("holt.json.decode", opts, DECODE_RULES).wide
+  if form == "text" then
+    return reader.decode_quoted(text, wide.exceeds_integer)
+  elseif form == "float" then
+    return reader.decode(text)
+  end
+  local value, err = reader.decode(text)
+  if err then
+    return nil, err
+  end
+  local rounded = wide.first_rounded(text)
+  if rounded then
+    return errors.fail("codec", ("json: %s; %s"):format(rounded, wide.advice("text")))
+  end
+  return value
 end
 
 ---Several values as one JSON array; nil becomes null.
@@ -70,11 +86,9 @@ end
 function M.encode_values(...)
   local parts = {}
   for i = 1, select("#", ...) do
-    local text, problem, collision = core.json_encode((select(i, ...)), i)
+    local text, problem = core.json_encode((select(i, ...)), i)
     if not text then
       return errors.fail("codec", "json: " .. problem)
-    elseif collision then
-      require("holt.util.json_keys").warn_of_collision(collision)
     end
     parts[i] = text
   end
@@ -100,7 +114,7 @@ function M.decode_values(text)
   if type(text) ~= "string" then
     error(("bad argument #1 to 'decode_values' (string expected, got %s)"):format(type(text)), 2)
   end
-  local list, err = M.decode(text)
+  local list, err = reader.decode(text)
   if err then
     return nil, err
   end
@@ -110,6 +124,6 @@ function M.decode_values(text)
   return true, values(list, 1, #list)
 end
 
-options.take_none(M, "holt.json.", "array keep_lists encode decode decode_values")
+options.take_none(M, "holt.json.", "array keep_lists encode decode_values")
 
 return M

@@ -425,13 +425,13 @@ describe("a session of PostgreSQL", function()
     local db <close> = client()
     local log = stub(require("holt.core"), "log")
     finally(function() log:revert() end)
-    for _, sql in ipairs { "select pg_advisory_xact_lock(1)", "select set_config('a.b', 'c', true)", "select 'pg_advisory_lock(1)'",
+    for _, sql in ipairs { "select pg_advisory_xact_lock(1)", "select set_config('a.b', 'c', true), 1", "select 'pg_advisory_lock(1)'",
       "create temp table t (); table t", "select pg_advisory_lock(1); select pg_advisory_unlock(1)",
       "create table temp (n int); insert into temp values (1)" } do
       assert(db:execute(sql))
     end
     assert.stub(log).called(0)
-    for n, sql in ipairs { "select pg_advisory_lock(1); select 1", "select set_config('a.b', 'c', false)", "create temp table t ()" } do
+    for n, sql in ipairs { "select pg_advisory_lock(1); select 1", "select 1, set_config('a.b', 'c', false)", "create temp table t ()" } do
       for _ = 1, 2 do
         assert(db:execute(sql))
       end
@@ -440,7 +440,30 @@ describe("a session of PostgreSQL", function()
     end
   end)
 
-  it("warns of a call that reads the sequence value of an earlier call, which may be another task's", function()
+  it("refuses a call of nothing but set_config, and logs its line once", function()
+    local db <close> = client()
+    local log = stub(require("holt.core"), "log")
+    finally(function() log:revert() end)
+    local LONE = { "select set_config('a.b', 'c', false)", "/* x */ SELECT pg_catalog.set_config('a.b', lower('C'), true) AS \"T\";",
+      "select set_config('a.b', 'c', true) b, set_config('a.c', 'd', false)" }
+    for _, sql in ipairs(LONE) do
+      local _, err = db:execute(sql)
+      assert.equal("invalid", err.code, sql)
+    end
+    assert.equal(0, db:status().connections)
+    assert.stub(log).called(1)
+    assert.matches("postgres_session_spec.lua:%d+: .*set_config.*db:transaction", log.calls[1].vals[2])
+    local kept <close> = client(nil, false)
+    for _, sql in ipairs(LONE) do
+      assert(kept:execute(sql))
+      assert(db:transaction(function(tx) return tx:execute(sql) end))
+      assert(db:session(function(session) return session:execute(sql) end))
+    end
+    assert(db:execute("select set_config('a.b', 'c', true); select current_setting('a.b')"))
+    assert(db:execute("select set_config('a.b', 'c', true) from pg_class"))
+  end)
+
+  it("refuses a SELECT of the sequence value of an earlier call, and warns of other statements", function()
     local db <close> = client()
     local log = stub(require("holt.core"), "log")
     finally(function()
@@ -457,23 +480,25 @@ describe("a session of PostgreSQL", function()
       return tx:query("select lastval()")
     end))
     assert.stub(log).called(0)
-    assert(db:query("select currval('numbered_id_seq')"))
+    for _, sql in ipairs { "select currval('numbered_id_seq')", "-- New.\nSELECT * from numbered where id = lastval(); select 1" } do
+      local _, err = db:query(sql)
+      assert.equal("invalid", err.code)
+      assert.matches("nothing was sent.*RETURNING", err.message)
+    end
     assert(db:execute("insert into numbered values (0, LASTVAL ())"))
     assert.stub(log).called(2)
     assert.matches("postgres_session_spec.lua:%d+: .*currval and lastval.*RETURNING", log.calls[2].vals[2])
   end)
 
-  it("warns of a whole number in JSON that is rounded", function()
+  it("refuses a whole number in JSON that would be rounded", function()
     local db <close> = client()
-    local log = stub(require("holt.core"), "log")
-    finally(function() log:revert() end)
     local exact = db:query([[select '[9223372036854775807, 1e23, "12345678901234567890"]'::jsonb j]])
     assert.same({ { j = { math.maxinteger, 1e23, "12345678901234567890" } } }, exact)
-    assert.stub(log).called(0)
-    local rounded = db:query([[select '{"id": 12345678901234567890}'::jsonb j from generate_series(1, 2)]])
-    assert.equal(12345678901234567890.0, rounded[2].j.id)
-    assert.stub(log).called(1)
-    assert.matches("postgres_session_spec.lua:%d+: .*is rounded.*::text", log.calls[1].vals[2])
+    for _, column in ipairs { "'[12345678901234567890]'::json", "array['12345678901234567890'::jsonb]" } do
+      local _, err = db:query(("select %s j"):format(column))
+      assert.same({ "codec", true }, { err.code, err.has_run })
+      assert.matches("column 'j': 12345678901234567890 .*::text", err.message)
+    end
   end)
 
   it("gives empty lists that stay lists in a job, as a workflow's step does", function()
@@ -491,14 +516,21 @@ describe("a session of PostgreSQL", function()
     assert.equal("[[],{}]", holt.json.encode(jobs:reserve({ wait = TIMEOUT }).body))
   end)
 
-  it("warns once of two columns with one name", function()
+  it("refuses two columns of one name that differ in any row of the last statement", function()
     local db <close> = client()
-    local log = stub(require("holt.core"), "log")
-    finally(function() log:revert() end)
-    for _ = 1, 2 do
-      assert.same({ { id = 2 } }, db:query("select 1 id, 2 id"))
+    for _, sql in ipairs { "select n id, 1 id from generate_series(1, 3) n", "select null id, '' id", "select '' id, null id",
+      "select 1 id, 2 id, 1 id" } do
+      local _, err = db:query(sql)
+      assert.same({ "codec", true }, { err.code, err.has_run }, sql)
+      assert.matches("two columns are named 'id'.* AS", err.message)
+      assert(db:execute(sql))
+      assert.same({ { id = 3 } }, db:query(sql .. "; select 3 id"))
+      assert.same({}, db:query(sql .. "; select where false"))
     end
-    assert.stub(log).called(1)
-    assert.matches("two columns are named 'id'", log.calls[1].vals[2])
+    assert.same({ { id = 1 }, { id = 2 } }, db:query("select n id, null x, n::int8 id, null x from generate_series(1, 2) n"))
+    local _, err = db:transaction(function(tx)
+      for _ in tx:rows({ "select n id, least(n, 3) id from generate_series(1, 4) n", batch = 2 }) do end
+    end)
+    assert.equal("codec", err.code)
   end)
 end)

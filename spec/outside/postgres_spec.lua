@@ -352,7 +352,7 @@ describe("holt.postgres", function()
 
   it("takes no connection again whose encoding a function has changed", function()
     local one = client(nil, { pool = 1 })
-    assert(one:query("select set_config('client_encoding', 'LATIN1', false)"))
+    assert(one:query("select set_config('client_encoding', 'LATIN1', false), 1"))
     assert.same({ { length = 1, chr = "é" } }, one:query("select length($1::text), chr(233)", "é"))
   end)
 

@@ -270,12 +270,19 @@ it("json writes a table with gaps so that nothing of it is lost", function()
 end)
 
 describe("a table with a number and its text as keys", function()
-  it("has the number's value in JSON, and the name once", function()
+  it("is refused, also if the values are equal", function()
     for _, number in ipairs({ 0, 1, -7, 4711, math.maxinteger, math.mininteger }) do
-      local both = { [number] = "number", [tostring(number)] = "text" }
-      assert.equal(('[{"%d":"number"}]'):format(number), json.encode({ both }))
-      assert.same({ [tostring(number)] = "number" }, require("holt.util.jsonable").value(both))
+      for _, encode in ipairs({ json.encode, json.encode_values }) do
+        local text, err = encode({ cart = { [number] = 1, [tostring(number)] = 1 } })
+        assert.same({ nil, "codec" }, { text, err.code })
+        assert.matches(("field 'cart': the key %d occurs as a number and as a string"):format(number), err.message, 1, true)
+        assert.matches("tostring(key)", err.message, 1, true)
+      end
     end
+  end)
+
+  it("is shown with the number's value", function()
+    assert.same({ ["7"] = "number" }, require("holt.util.jsonable").value({ [7] = "number", ["7"] = "text" }))
   end)
 
   it("keeps every other spelling of the number", function()
@@ -284,41 +291,109 @@ describe("a table with a number and its text as keys", function()
     end
   end)
 
-  it("gets a warning for each line of map:update at a client", function()
-    local script = nodes.write("cart.lua", [[node = require("holt").node { cluster = { members = 1 } }
-      function fill(carts, cart)
-        assert(carts:update("a", function() return cart end))
-        assert(carts:update("b", function() return cart end))
-      end]])
-    nodes.sim("carts", { script = script, nodes = 1, clients = 1, seeds = 1 }, function(s)
-      s:ready()
-      s:eval("c1", "fill(node:map('carts', { codec = 'json' }), { [21] = 2, ['21'] = 1 })")
-      assert.same({ "3", "4" }, require("holt.util.lists").matches(s:output("c1"), "cart.lua:(%d+): a table has a number"))
-    end)
-  end)
-
-  it("gets one warning for each line, also in a simulation", function()
+  it("is refused in a simulation, whose encoder follows a proxy too", function()
     local script = nodes.write("cart.lua", [[local json = require("holt.json")
-      for id = 21, 23 do text = json.encode({ [id] = 2, [tostring(id)] = 1 }) end
-      json.encode_values({ [5] = 2, ["5"] = 1 })
+      code = select(2, json.encode({ [21] = 2, ["21"] = 1 })).code
       proxied = json.encode(setmetatable({}, { __pairs = function() return pairs({ a = 1 }) end }))
       node = require("holt").node {}]])
     nodes.sim("a cart", { script = script, nodes = 1, seeds = 1 }, function(s)
-      assert.equal('{"23":2}', s:eval("n1", "text"))
+      assert.equal("codec", s:eval("n1", "code"))
       assert.equal('{"a":1}', s:eval("n1", "proxied"))
-      assert.same({ "2", "3" }, require("holt.util.lists").matches(s:output("n1"), "cart.lua:(%d+): a table has a number and its text"))
     end)
   end)
 
-  it("has the number's value in the export of a journal", function()
+  it("fails the export of a journal, which still has the other entries", function()
     local data = "--data=" .. nodes.folder() .. "/data"
     local script = nodes.write("write.lua", [[local node = require("holt").node {}
       assert(node:journal("j", { codec = "msgpack" }):emit("Cart", { [7] = 2, ["7"] = 1 }))
+      assert(node:journal("j", { codec = "msgpack" }):emit("Cart", { [4711] = 2 }))
       node:close()]])
     assert.equal(0, nodes.holt("run", script, "--name=a", data):wait())
     local export = nodes.holt("journal", "export", "--name=j", data)
-    assert.equal(0, export:wait(), export:output())
-    assert.matches('{"7":2}', export:output("stdout"), 1, true)
-    assert.matches("a number and its text", export:output("stderr"))
+    assert.equal(1, export:wait(), export:output())
+    assert.equal('{"name":"Cart","payload":{"4711":2}}', export:output("stdout"))
+    assert.matches("the key 7 occurs as a number and as a string", export:output("stderr"))
+  end)
+end)
+
+describe("integer keys with the codec json", function()
+  local SCRIPT = [[holt = require("holt")
+    node = holt.node { cluster = { members = 1 } }
+    function codes(value)
+      local map, record = node:map("carts", { codec = "json" }), node:record("all", { codec = "json" })
+      local by_field = node:record("some", { codecs = { cart = "json" } })
+      local writes = {
+        function() return map:set("a", value) end,
+        function() return map:update("a", function() return value end) end,
+        function() return node:txn(function(t) return t:set(map, "a", value) end) end,
+        function() return record:set("cart", value) end,
+        function() return by_field:set("cart", value) end,
+      }
+      if offline then
+        writes[#writes + 1] = function() return offline:set("a", value) end
+      end
+      local found = {}
+      for _, write in ipairs(writes) do
+        local has_returned, first, second = pcall(write)
+        local err = not has_returned and first or first == nil and second
+        found[err and err.code or "ok"] = true
+      end
+      return found
+    end]]
+
+  it("are refused by maps and records unless they are 1 to n, and taken by queues", function()
+    nodes.sim("carts", { script = nodes.write("carts.lua", SCRIPT), nodes = 1, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      s:eval("c1", "offline = node:map('local', { codec = 'json', offline = true })")
+      for _, name in ipairs({ "n1", "c1" }) do
+        for _, value in ipairs({ "{ [4711] = 1 }", "{ [3] = 1 }", "{ [0] = 1, 2 }", "{ 1, n = 1 }", "{ a = { { 1, nil, 3 } } }" }) do
+          assert.same({ codec = true }, s:eval(name, ("codes(%s)"):format(value)), value)
+          assert.truthy(s:eval(name, ("node:queue('q', { codec = 'json' }):push(%s)"):format(value)))
+        end
+        assert.same({ ok = true }, s:eval(name, "codes({ ['4711'] = { 1, holt.null, 3 }, none = {} })"))
+        assert.matches("carts.lua:%d+: the value was not sent: .*the key 4711 .*tostring%(key%).*holt%.null", s:output(name))
+      end
+    end)
+  end)
+end)
+
+describe("a whole number beyond 64 bits", function()
+  local WIDE = { "89014103211118510721", "9223372036854775809", "-9223372036854775809", "89014103211118510721.00", ("7"):rep(400) }
+
+  it("is refused if it would be rounded, and kept as a string with wide", function()
+    for _, digits in ipairs(WIDE) do
+      local text = ('{"unread":[%s],"n":9223372036854775807}'):format(digits)
+      local value, err = json.decode(text)
+      assert.same({ nil, "codec" }, { value, err.code })
+      assert.matches(digits:sub(1, 40), err.message, 1, true)
+      assert.matches('wide = "text"', err.message, 1, true)
+      assert.same({ unread = { digits }, n = math.maxinteger }, json.decode(text, { wide = "text" }))
+    end
+    assert.same({ "18446744073709551616", 1e30 }, json.decode("[18446744073709551616,1e30]", { wide = "text" }))
+    assert.equal(89014103211118510721.0, json.decode(WIDE[1], { wide = "float" }))
+  end)
+
+  it("passes as the digits that JavaScript writes for a float, and within a string", function()
+    assert.same({ 1.2345678901234568e20, WIDE[1] }, json.decode(('[123456789012345680000,"%s"]'):format(WIDE[1])))
+  end)
+
+  it("does not become valid JSON by wide", function()
+    for _, text in ipairs({ "{" .. WIDE[1] .. ":1}", "0" .. WIDE[1] }) do
+      assert.is_nil((json.decode(text, { wide = "text" })))
+    end
+  end)
+
+  it("has an option that is checked, beside the second result of gsub", function()
+    assert.same({ 1 }, json.decode(("[x]"):gsub("x", "1")))
+    assert.error_matches(function() json.decode("1", { wide = "string" }) end, "wide")
+  end)
+
+  it("is rounded in what is stored or sent as an event, so that no reader stalls", function()
+    local bytes = ("[%s]"):format(WIDE[1])
+    local codecs = require("holt.objects.codecs")
+    assert.same({ true, 89014103211118510721.0 }, { require("holt.codec").json.decode(bytes) })
+    for _, resolve in ipairs({ codecs.resolve, codecs.resolve_for_state }) do
+      assert.same({ true, { 89014103211118510721.0 } }, { resolve("spec", "codec", "json", {}, 1).core.decode(bytes) })
+    end
   end)
 end)

@@ -7,6 +7,7 @@ local crypto = require("holt.crypto")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local peers_of = require("holt.monitor.peers")
@@ -120,7 +121,7 @@ end
 ---@param line string
 ---@return string line
 local function answer_line(self, session, line)
-  local request = json.decode(line)
+  local request = json_reader.decode(line)
   local ok, result = pcall(perform, self, session, type(request) == "table" and request or {})
   local answer = ok and { ok = true, value = jsonable.value(result) } or { ok = false, error = jsonable.error(result) }
   return (json.encode(answer) or assert(json.encode(jsonable.shallow(answer)))) .. "\n"

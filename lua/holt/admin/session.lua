@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local protocol = require("holt.admin.protocol")
 
 local M = {}
@@ -106,7 +107,7 @@ function Session:request(request, timeout)
   request.caller_boot = request.needs_caller and self.node.boot or nil
   self.unsent = self.tunnel:step("", assert(json.encode(request)) .. "\n")
   local line, err = exchange(self, timeout)
-  local answer = line and json.decode(line)
+  local answer = line and json_reader.decode(line)
   if type(answer) ~= "table" then
     self.has_failed = true -- A late answer must not pass for that of the next request.
     return nil, err or errors.new("protocol", ("the answer of %s is incomplete"):format(self.target.name))

@@ -8,6 +8,7 @@ local edits = require("holt.cli.lib.launch.edits")
 local follow = require("holt.cli.lib.launch.follow")
 local handover = require("holt.topology.handover")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local keeper = require("holt.cli.lib.launch.keeper")
 local launched = require("holt.cli.lib.launch.launched")
 local lists = require("holt.util.lists")
@@ -86,7 +87,7 @@ end
 local function as_object(name, line)
   local node = json.encode(name)
   local fields = line:match("^{(%s*\".*)$")
-  local object = fields and json.decode(line)
+  local object = fields and json_reader.decode(line)
   if not object then
     return ('{"node":%s,"message":%s}'):format(node, json.encode(line))
   end

@@ -2,6 +2,7 @@
 local api = require("holt.api")
 local jobs = require("holt.cli.lib.terminal.jobs")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local jsonable = require("holt.util.jsonable")
 local limit = require("holt.cli.lib.terminal.limit")
 local objects = require("holt.cli.lib.objects")
@@ -59,7 +60,7 @@ local function read_value(request, field, values)
     request[field], request[field .. "_exact"] = text and show.utf8(text), jsonable.exact(text)
     return nil
   end
-  local _, err = json.decode(text)
+  local _, err = json_reader.decode(text)
   if text == "" then
     return ("the %s is empty; leave it out, or give --text"):format(field)
   elseif err and text:find("[{[]") then

@@ -14,6 +14,7 @@ local echoes = require("holt.connector.echoes")
 local errors = require("holt.errors")
 local handlers = require("holt.script.handlers")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local lists = require("holt.util.lists")
 local log_limit = require("holt.script.log_limit")
 local mapping = require("holt.connector.mapping")
@@ -23,6 +24,7 @@ local show = require("holt.util.show")
 local stats = require("holt.connector.stats")
 local tables = require("holt.util.tables")
 local terms = require("holt.script.terms")
+local wide = require("holt.util.wide")
 
 local M = {}
 
@@ -93,7 +95,7 @@ local CODECS = {
     end,
     decode = function(payload)
       if payload ~= "" then
-        return json.decode(payload)
+        return json_reader.decode_quoted(payload, wide.is_lossy_numeric) -- A refusal would lose the message.
       end
     end,
   },

@@ -2,6 +2,7 @@
 -- @module holt.control.blocked_loop
 local core = require("holt.core")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 
 local M = {}
 
@@ -12,7 +13,7 @@ local controls = setmetatable({}, { __mode = "k" })
 local function answer(seconds, running)
   for control in pairs(controls) do
     for client, line in pairs(control:peek()) do
-      local request = line:find("node_tasks", 1, true) and json.decode(line)
+      local request = line:find("node_tasks", 1, true) and json_reader.decode(line)
       if type(request) == "table" and request.op == "node_tasks" then
         local value = require("holt.script.task_list").held(request.all == true, seconds, running)
         local text = assert(json.encode({ id = request.id or json.null, ok = true, value = value }))

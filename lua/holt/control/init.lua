@@ -8,6 +8,7 @@ local blocked_loop = require("holt.control.blocked_loop")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local lockstep = require("holt.script.lockstep")
@@ -291,7 +292,7 @@ end
 ---@param peer? holt.ControlPeer Where it came from.
 ---@return string
 function M.answer(context, line, peer)
-  local request, problem = json.decode(line)
+  local request, problem = json_reader.decode(line)
   if type(request) ~= "table" then
     local words = problem and tostring(problem) or "it is not an object"
     return answer_of(json.null, false, false,
@@ -422,7 +423,7 @@ function Client:request(request, timeout)
     if not line then
       return nil, err
     end
-    local answer = json.decode(line)
+    local answer = json_reader.decode(line)
     if type(answer) ~= "table" then
       return errors.fail("protocol", "the control socket answered with no JSON object")
     elseif answer.id == self.last_id then -- else: late, of a request that timed out

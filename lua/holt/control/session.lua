@@ -13,6 +13,7 @@ local audit = require("holt.audit")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
+local json_reader = require("holt.util.json_reader")
 local jsonable = require("holt.util.jsonable")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
@@ -212,7 +213,7 @@ local function look(self)
     if not line then
       return
     end
-    local request = json.decode(line)
+    local request = json_reader.decode(line)
     peer.answer(line)
     if type(request) == "table" and request.op == "session" and request.method == "cancel" then
       error(errors.new("canceled", "interrupted"), 0)

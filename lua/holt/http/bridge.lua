@@ -7,9 +7,11 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local jsonable = require("holt.util.jsonable")
 local observe = require("holt.objects.observe")
 local show = require("holt.util.show")
+local wide = require("holt.util.wide")
 
 local BACKLOG_BYTES = 1024 * 1024
 local VALUES_MAX = core.constants.limit.values
@@ -91,7 +93,7 @@ function Bridge:feed(sink, on_heard)
 end
 
 local function emit(self, text)
-  local message = json.decode(text)
+  local message = json_reader.decode_quoted(text, wide.is_lossy_numeric)
   local values = type(message) == "table" and (message.values or {})
   if type(values) ~= "table" or type(message.subject) ~= "string" or #values > VALUES_MAX or next(values) and #values == 0 then
     return errors.fail("invalid", 'send JSON such as {"subject":"chat.say","values":["hello"]}')

@@ -5,6 +5,7 @@ local errors = require("holt.errors")
 local json_reader = require("holt.util.json_reader")
 local options = require("holt.util.options")
 local syntax = require("holt.http.syntax")
+local wide = require("holt.util.wide")
 
 local M = {}
 
@@ -24,6 +25,11 @@ function Request:json()
     refuse(400, self.body == "" and "the body is empty; send JSON" or "the body is not JSON: " .. why)
   elseif not core.json_is_exact(self.body) and not self.body:find("^[\xFE\xFF]") then
     refuse(400, "the body is not in UTF-8, which JSON must be")
+  end
+  local rounded = wide.first_rounded(self.body)
+  if rounded then
+    options.warn("request:json: a request got 400 for a whole number that Lua would round; " .. wide.advice("request.body"))
+    refuse(400, rounded .. "; send it as a string")
   end
   return value
 end

@@ -8,7 +8,7 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
-local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local lists = require("holt.util.lists")
 local proxies = require("holt.http.proxy")
 local secret = require("holt.util.secret")
@@ -116,7 +116,7 @@ local function read_reason(stream, headers, deadline)
   if headers["content-type"] ~= "application/json" or not length or length > REASON_BYTES then
     return nil
   end
-  local body = json.decode(stream:read_between(length, length, left(deadline)) or "")
+  local body = json_reader.decode(stream:read_between(length, length, left(deadline)) or "")
   if type(body) == "table" and type(body.error) == "string" then
     return quote(body.error)
   end

@@ -4,6 +4,7 @@
 local codec = require("holt.codec")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -56,7 +57,7 @@ local BUILT_IN = {
   msgpack = single(codec.msgpack.encode, codec.msgpack.decode),
   json = {
     encode = json.encode,
-    decode = json.decode,
+    decode = json_reader.decode,
   },
 }
 

@@ -19,6 +19,7 @@ local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
 
@@ -62,7 +63,7 @@ end
 ---@param allowed? integer An error code that is returned as nil.
 ---@return table|nil
 local function read_answer(self, text, allowed)
-  local ok, answer = pcall(json.decode, text)
+  local ok, answer = pcall(json_reader.decode, text)
   local line = self.client.connection
   if not ok or type(answer) ~= "table" then
     error(line:error("protocol", "a subscriber that is not a stream has answered"), 0)

@@ -6,6 +6,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local paths = require("holt.util.paths")
 
 local M = {}
@@ -73,7 +74,7 @@ end
 ---@return table<string, string>|nil
 function M.addresses()
   local text = os.getenv("HOLT_TEST_ADDRESSES")
-  return text and json.decode(text)
+  return text and json_reader.decode(text)
 end
 
 ---The address to dial for one that a script or a setting names. Outside a spec it is the same.

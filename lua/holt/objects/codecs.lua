@@ -4,6 +4,7 @@ local codec = require("holt.codec")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local schemas = require("holt.schema")
@@ -45,9 +46,22 @@ end
 
 local RAW = { id = ID.raw, canonical = true, core = ID.raw }
 local MSGPACK = { id = ID.msgpack, canonical = true, core = ID.msgpack }
-local JSON = of_functions(ID.json, false, json)
+local JSON = of_functions(ID.json, false, { encode = json.encode, decode = json_reader.decode })
 M.raw, M.msgpack, M.json = RAW, MSGPACK, JSON
 local BUILT_IN = { raw = RAW, msgpack = MSGPACK, json = JSON }
+
+---@param value any
+---@return string|nil text
+---@return holt.Error? err
+local function encode_keeping_keys(value)
+  local text, problem = core.json_encode(value, 1, nil, true)
+  if not text then
+    return errors.fail("codec", "json: " .. problem:gsub("^argument 1[:,] ", "", 1))
+  end
+  return text
+end
+
+local JSON_OF_STATE = of_functions(ID.json, false, { encode = encode_keeping_keys, decode = json_reader.decode })
 
 local function custom(what, name, given, level)
   local fields = { encode = given.encode or given[1], decode = given.decode or given[2] }
@@ -97,6 +111,20 @@ function M.resolve(what, name, given, known, level)
   end
   local hint = options.suggest(tostring(given), lists.keys(tables.merged(BUILT_IN, known)))
   error(("%s: option '%s' names the codec '%s', which is not known%s"):format(what, name, tostring(given), hint), level + 1)
+end
+
+---Like `resolve`, for the values of a map or record. A script reads, changes and writes them back, so JSON must not change their keys.
+---@param what string
+---@param name string
+---@param given string|table|nil
+---@param known table<string, table>
+---@param level integer
+---@return holt.ObjectCodec
+function M.resolve_for_state(what, name, given, known, level)
+  if given == "json" then
+    return JSON_OF_STATE
+  end
+  return (M.resolve(what, name, given, known, level + 1))
 end
 
 ---What all members must agree on, as bytes: two ids, then a codec of its own for each field that has one.

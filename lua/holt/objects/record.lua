@@ -279,13 +279,13 @@ object.finish(Record, "record", "kind", { get = true })
 function M.new(node, name, given, level)
   given = options.check("node:record", given, RULES)
   local known = node.cluster_settings.codecs
-  local value = codecs.resolve("node:record", "codec", given.codec, known, level)
+  local value = codecs.resolve_for_state("node:record", "codec", given.codec, known, level)
   local fields, needs_looking = {}, given.equal ~= nil or not value.canonical
   for field, codec in pairs(given.codecs or {}) do
     if type(field) ~= "string" then
       error("node:record: option 'codecs' must map fields to codecs: { photo = 'raw' }", level)
     end
-    fields[field] = codecs.resolve("node:record", "codecs." .. field, codec, known, level)
+    fields[field] = codecs.resolve_for_state("node:record", "codecs." .. field, codec, known, level)
     needs_looking = needs_looking or not fields[field].canonical
   end
   local self = object.new(node, Record, name, {

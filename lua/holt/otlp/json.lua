@@ -2,6 +2,7 @@
 -- @module holt.otlp.json
 local core = require("holt.core")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local lists = require("holt.util.lists")
 local records = require("holt.otlp.record")
 
@@ -75,7 +76,7 @@ end
 ---@return integer rejected
 ---@return string message
 function M.partial_success(body)
-  local response = json.decode(body)
+  local response = json_reader.decode(body)
   local partial = type(response) == "table" and response.partialSuccess
   if type(partial) ~= "table" then
     return 0, ""
@@ -87,7 +88,7 @@ end
 ---@param body string A Status, or any other bytes.
 ---@return string|nil
 function M.status_message(body)
-  local status = json.decode(body)
+  local status = json_reader.decode(body)
   if type(status) == "table" and type(status.message) == "string" then
     return status.message
   end

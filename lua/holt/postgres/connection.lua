@@ -38,7 +38,6 @@ M.ROLES = {
 ---@field room? number Bytes that further rows may take; nil: rows are dropped.
 ---@field rows table[] Of the last statement.
 ---@field last_row? table Of any statement.
----@field duplicate? string A name that two columns have.
 ---@field tag? string Of the last statement that has run: "INSERT 0 1".
 ---@field has_committed? boolean A COMMIT has run.
 ---@field has_worked? boolean A statement has run that does more than change the session.
@@ -46,7 +45,7 @@ M.ROLES = {
 ---@field types? integer[] Of the parameters.
 ---@field decoders? table<string, function> By column.
 ---@field failure? table The fields of the server's error.
----@field problem? string Why a value could not be decoded.
+---@field problem? string Why `rows` lacks a value.
 ---@field stop? "timeout"|"too_large"|"closed"|"copy"|"canceled" Why the client gave the statement up.
 ---@field cancels integer Requests to cancel that may still be sent.
 ---@field lost? string Why the answer is incomplete.
@@ -135,11 +134,14 @@ end
 ---@param row table
 ---@param bytes integer
 ---@param types? table<string, integer>
----@param duplicate? string
-local function add_row(self, answer, row, bytes, types, duplicate)
+---@param ambiguous? string The name of two columns whose values differ.
+local function add_row(self, answer, row, bytes, types, ambiguous)
   if types then
-    answer.duplicate = duplicate
+    answer.problem = nil
     answer.rows, answer.decoders = {}, values.decoders(types)
+  end
+  if ambiguous and not answer.problem then
+    answer.problem = ("two columns are named '%s' and have different values; rename one with AS"):format(ambiguous)
   end
   answer.room = answer.room - bytes
   if answer.room < 0 then
@@ -194,7 +196,10 @@ local function gather(self, answer)
         self.prepared = nil
       end
       answer.has_committed, answer.has_worked = answer.has_committed or first == "COMMIT", answer.has_worked or not SESSION_TAGS[first]
-      answer.rows = (second or not answer.rows[1]) and answer.rows or {}
+      if not second and answer.rows[1] then -- These are the rows of an earlier statement.
+        answer.rows = {}
+        answer.problem = nil
+      end
     elseif kind == "end" then
       self.is_in_transaction, answer.warning = first, second
       if third and self.has_pooler then -- The pooler would give the changed encoding to each further session.

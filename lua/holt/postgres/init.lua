@@ -32,8 +32,11 @@ local RULES = settings.rules({
 local LOCK_DROPPED = "the advisory lock would end with this call, so nothing was sent; take it within db:session, or use "
   .. "pg_advisory_xact_lock within db:transaction"
 local LOCK_RELEASED = "the call has run, but the advisory lock that it took has ended with it; call the function within db:session"
-local EARLIER_SEQUENCE = WHAT .. ": currval and lastval may return the value of another task, because calls share the pool's "
-  .. "connections; use INSERT … RETURNING, or put both statements into one db:transaction"
+local EARLIER_SEQUENCE = "currval and lastval may return the value of another task, because calls share the pool's connections"
+local USE_RETURNING = "use INSERT … RETURNING, or put both statements into one db:transaction"
+local SEQUENCE_REFUSED = EARLIER_SEQUENCE .. ", so nothing was sent; " .. USE_RETURNING
+local SETTING_REFUSED = "the setting of set_config would end with this call, so nothing was sent; put it and the statements that need it "
+  .. "into one db:transaction or db:session"
 
 ---@class holt.PostgresClient: holt.Postgres
 ---@field package pool holt.PostgresPool
@@ -62,6 +65,17 @@ local function warn_of_undone(sql, has_lock)
   end
 end
 
+-- Refuse a call that only makes sense on the connection of another call. It is logged, because few scripts check such a call's result.
+---@param pool holt.PostgresPool
+---@param text string
+---@return nil
+---@return holt.Error err
+local function refuse_lone_call(pool, text)
+  options.warn(WHAT .. ": " .. text)
+  core.sleep(0) -- A loop that repeats the call must not hold the process.
+  return pool:fail("invalid", text)
+end
+
 ---@param pool holt.PostgresPool
 ---@param call holt.PostgresCall
 ---@return holt.PostgresAnswer|nil
@@ -74,7 +88,12 @@ local function run(pool, call)
     return pool:fail("invalid", LOCK_DROPPED)
   end
   if sql_text.reads_earlier_sequence(call.sql) then
-    options.warn(EARLIER_SEQUENCE)
+    if sql_text.verb(call.sql) == "select" then
+      return refuse_lone_call(pool, SEQUENCE_REFUSED)
+    end
+    options.warn(("%s: %s; %s"):format(WHAT, EARLIER_SEQUENCE, USE_RETURNING))
+  elseif pool.reset and sql_text.only_sets_config(call.sql) then
+    return refuse_lone_call(pool, SETTING_REFUSED)
   end
   local lease <close> = pool:lease()
   while true do

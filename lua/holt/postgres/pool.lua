@@ -41,7 +41,6 @@ local PING_TIMEOUT = 2
 ---@field problem? holt.Error Why the last attempt to connect failed.
 ---@field is_closed? boolean
 ---@field types table<string, holt.PostgresType[]> Of parameters, by statement.
----@field duplicates table<string, true> The names of columns that it has warned of.
 ---@field setters? holt.PostgresSetters
 ---@field lockers? { name: string, is_bare: boolean }[] The functions that may take an advisory lock.
 ---@field types_count integer
@@ -63,7 +62,7 @@ Lease.__index = Lease
 function M.new(target, stats, limits)
   local self = setmetatable({ target = target, stats = stats, size = limits.size, max_waiting = limits.max_waiting,
     timeout = limits.timeout, max_bytes = limits.max_bytes, prepare = limits.prepare, reset = limits.reset, connections = {}, count = 0,
-    idle = {}, dialer = dialers.new(stats, true), duplicates = {}, types = {}, types_count = 0,
+    idle = {}, dialer = dialers.new(stats, true), types = {}, types_count = 0,
     types_at = core.now(), returned = wait_queue.new() }, Pool)
   self.waiters = wait_queue.new(nil, function(connection) self:take_back(connection) end)
   return self

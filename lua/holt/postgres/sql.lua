@@ -300,7 +300,8 @@ function M.meant_to_last(text)
   return sets_config and "the setting" or nil
 end
 
----Whether the text begins by reading a sequence's last value, which only an earlier call can have set. This is a guess, for a warning.
+---Whether the text begins by reading a sequence's last value, which only an earlier call can have set.
+---Outside a SELECT this is a guess: a column's default may call nextval.
 ---@param text string
 ---@return boolean
 function M.reads_earlier_sequence(text)
@@ -310,6 +311,27 @@ function M.reads_earlier_sequence(text)
   local first = (outline(text)[1] or ""):gsub(" returning .*", "")
   local may_set = first:find("^create ") or first:find("^alter ") or mentions(first, "nextval", "setval")
   return not may_set and mentions(first, " currval (", " lastval (")
+end
+
+---Whether the whole text is one SELECT of nothing but calls of set_config.
+---@param text string
+---@return boolean
+function M.only_sets_config(text)
+  if not mentions(text, "set_config") then
+    return false
+  end
+  local statements = outline(text)
+  local columns = #statements == 1 and statements[1]:match("^select( .*)")
+  if not columns then
+    return false
+  end
+  columns = columns:gsub("%b()", "()"):gsub(" pg_catalog %. ", " "):gsub(" as ", " ")
+  for column in columns:gmatch("[^,]+") do
+    if not column:find("^ set_config %(%) %S* ?$") then -- One word behind the call is the column's name.
+      return false
+    end
+  end
+  return true
 end
 
 ---@param value string

@@ -16,7 +16,6 @@ local M = {}
 local RULES = { timeout = { "seconds", min = 0.001 }, max_bytes = { "integer", min = 1 }, batch = { "integer", min = 1 } }
 local PARAMETERS_MAX, SENT_BYTES_MAX = 65535, 1000 * 1000 * 1000 -- the server's
 local TYPES_MAX, TYPES_AGE_MAX = 1000, 5 -- statements whose types a client remembers, and for how many seconds
-local DUPLICATES_MAX = 100 -- A client warns of so many names of columns.
 local IS_VALUE = { ["nil"] = true, boolean = true, number = true, string = true, table = true }
 local QUERY_CANCELED = "57014"
 local NO_COPY = "COPY from or to the client is not supported; pass arrays to unnest(), or read with tx:rows"
@@ -213,15 +212,6 @@ local function encode(pool, connection, call)
   return texts, is_binary
 end
 
----@param pool holt.PostgresPool
----@param name string
-local function warn_of_duplicate(pool, name)
-  if not pool.duplicates[name] and tables.count(pool.duplicates) < DUPLICATES_MAX then
-    pool.duplicates[name] = true
-    core.log("warn", ("%s: two columns are named '%s', and a row has only the last; rename one with AS"):format(pool.target.label, name))
-  end
-end
-
 ---Run it on this connection. `call.is_sent` tells afterwards whether it has left the client.
 ---@param pool holt.PostgresPool
 ---@param connection holt.PostgresConnection
@@ -273,9 +263,6 @@ function M.run(pool, connection, call, may_commit)
     return nil, err
   elseif answer.warning then
     core.log("warn", ("%s warns: %s"):format(connection.label, answer.warning))
-  end
-  if answer.duplicate then
-    warn_of_duplicate(pool, answer.duplicate)
   end
   return answer
 end

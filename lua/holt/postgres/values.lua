@@ -5,7 +5,6 @@ local float = require("holt.connector.float")
 local json = require("holt.json")
 local json_reader = require("holt.util.json_reader")
 local library = require("holt.postgres.library")
-local options = require("holt.util.options")
 local wide = require("holt.util.wide")
 
 local M = {}
@@ -48,8 +47,9 @@ end
 
 ---@type holt.PostgresDecoder
 local function decode_json(text)
-  if wide.problem(text, wide.is_lossy_numeric) then
-    options.warn("holt.postgres: a whole number in a JSON column has too many digits for Lua, and is rounded; select it as ::text")
+  local rounded = wide.first_rounded(text)
+  if rounded then
+    return nil, ("%s; select it as ::text, and %s"):format(rounded, wide.advice("text"))
   end
   local value, err = json_reader.decode(text, true)
   return value, err and err.message .. "; select it as ::text"

@@ -9,7 +9,7 @@
 local arguments = require("holt.util.arguments")
 local folder = require("holt.test.folder")
 local invoke = require("holt.script.invoke")
-local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local lists = require("holt.util.lists")
 local matchers = require("holt.test.matchers")
 local options = require("holt.util.options")
@@ -161,7 +161,7 @@ local function read_file()
   file:seek("set", bytes_read)
   for line in file:read("a"):gmatch("[^\n]*\n") do
     bytes_read = bytes_read + #line
-    list[#list + 1] = json.decode(line)
+    list[#list + 1] = json_reader.decode(line)
   end
   return list
 end

@@ -454,10 +454,10 @@ function core.msgpack_decode(bytes) end
 ---@param value any
 ---@param number? integer Its place among the arguments, for the message. Default: 1.
 ---@param depth_max? integer Tables within tables. Default: 100.
+---@param keeps_keys? boolean Refuse a table that would be read back with other keys.
 ---@return string|nil text
 ---@return string problem Only without a text.
----@return integer? collision A key whose text was a key of the same table, and was left out.
-function core.json_encode(value, number, depth_max) end
+function core.json_encode(value, number, depth_max, keeps_keys) end
 
 ---@param parse function The `decode` of lua-cjson.
 ---@param text string

@@ -360,16 +360,19 @@ holt.errors = errors
 
 ---JSON, in any locale.
 ---
---- - Integers and floats come back exactly, and `9.0` stays a float. A whole number beyond 64 bits is read as the nearest float; the
----   control socket, `holt set` and `holt journal` refuse to round it.
+--- - Integers and floats come back exactly, and `9.0` stays a float.
+--- - `decode` gives `codec` for a whole number beyond 64 bits that it would round, in any field. A float's shortest digits pass.
 --- - `null` is `holt.null`, and nil as an argument of an event.
 --- - A decoded list stays a list, even when it is emptied. Small gaps in a list become `null`; with wide gaps it becomes an object.
---- - The integer keys of an object are read back as strings. If a table has both `7` and `"7"`, the number wins, with a warning.
+--- - The integer keys of an object are read back as strings. A table with both `7` and `"7"` gives `codec`.
 --- - Strings are written unchanged, though other programs expect UTF-8.
 --- - NaN, infinity, cycles, functions, threads, userdata, and keys other than strings and whole numbers give `codec`, with their place.
 ---@class holt.Json
 ---@field null lightuserdata The same as `holt.null`.
 local json = {}
+
+---@class holt.JsonDecodeOptions
+---@field wide? "text"|"float" Read each whole number beyond 64 bits as a string of its digits, or as the nearest float.
 
 ---A value as JSON.
 ---@param value any
@@ -379,9 +382,10 @@ function json.encode(value) end
 
 ---The value of a JSON text.
 ---@param text string
+---@param opts? holt.JsonDecodeOptions
 ---@return any value
 ---@return holt.Error? err codec
-function json.decode(text) end
+function json.decode(text, opts) end
 
 ---A JSON array of the arguments; nil becomes null.
 ---@param ... any
@@ -389,7 +393,7 @@ function json.decode(text) end
 ---@return holt.Error? err codec
 function json.encode_values(...) end
 
----Decode a JSON array; null becomes nil.
+---Decode a JSON array, as the codec of events does: null becomes nil, and a whole number beyond 64 bits the nearest float.
 ---@param text string
 ---@return true|nil ok
 ---@return any ... The values; or the error: codec.

@@ -72,7 +72,7 @@ holt.http = http
 ---@field version string "1.0", "1.1" or "2".
 local Response = {}
 
----The body, decoded from JSON.
+---The body, decoded as by `holt.json.decode`.
 ---@return any value
 ---@return holt.Error? err codec
 function Response:json() end
@@ -212,7 +212,8 @@ function Web:close(options) end
 ---@field version string "1.0" or "1.1".
 local Request = {}
 
----The body, decoded from JSON. A malformed body ends the handler, and the client gets 400.
+---The body, decoded as by `holt.json.decode`. A malformed body, or a whole number that Lua would round, ends the handler, and the
+---client gets 400.
 ---@return any
 function Request:json() end
 

@@ -1,8 +1,10 @@
---- JSON text to values, by lua-cjson: what `holt.json.decode` and the body of a request share.
+--- JSON text to values, by lua-cjson: what `holt.json.decode` and holt's own reads share. It refuses no number for its
+-- digits, because one stored value must not stall its reader.
 -- @module holt.util.json_reader
 local core = require("holt.core")
 local errors = require("holt.errors")
 local texts = require("holt.util.text")
+local wide = require("holt.util.wide")
 
 local M = {}
 
@@ -34,6 +36,23 @@ function M.decode(text, keeps_lists)
   if problem then
     local cause = texts.first_invalid(text) and "; this is " .. texts.NOT_UTF8 or ""
     return errors.fail("codec", "json: " .. tostring(problem) .. cause)
+  end
+  return value
+end
+
+---Like `decode`, but some wide numbers become strings of their digits.
+---@param text string
+---@param is_meant fun(number: string): boolean A test of `holt.util.wide`.
+---@return any value
+---@return holt.Error? err `codec`
+function M.decode_quoted(text, is_meant)
+  local value, err = M.decode(text) -- Quotes could turn a malformed number or key into valid JSON.
+  if err then
+    return nil, err
+  end
+  local quoted = wide.quote(text, is_meant)
+  if quoted ~= text then
+    return M.decode(quoted)
   end
   return value
 end

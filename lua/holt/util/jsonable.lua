@@ -159,7 +159,7 @@ end
 ---@param text string From `encode`.
 ---@return any form
 function M.decode(text)
-  local form, err = json.decode(text)
+  local form, err = reader.decode(text)
   if err then
     return assert(core.json_decode(assert(reader.parser(FORM_DEPTH_MAX)), text))
   end
@@ -261,7 +261,7 @@ local TAGS = {
     return math.type(number or 0.0) == "integer" and tostring(number) == text and number or nil
   end },
   ["$float"] = { 'a number as a text, or "nan", "inf" or "-inf"', function(text)
-    local number = type(text) == "string" and (NOT_FINITE[text] or json.decode(text))
+    local number = type(text) == "string" and (NOT_FINITE[text] or reader.decode(text))
     return type(number) == "number" and number * 1.0 or nil
   end },
   ["$pairs"] = { "a list of [key, value], with no key that is null or NaN", function(list, is_own)

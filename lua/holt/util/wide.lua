@@ -8,6 +8,8 @@ local M = {}
 
 local LONG = 19 -- numbers with that many digits may not fit into 64 bits
 local FLOAT_DIGITS = 17 -- So many significant digits identify any float.
+local SHOWN_DIGITS = 40 -- A message cuts a longer number.
+local NEAR_LIMIT = "9" .. ("%d"):rep(LONG - 1)
 
 -- Whether this is a whole number, and decoding it gives a float with another value.
 local function is_lossy(digits)
@@ -31,6 +33,26 @@ function M.is_lossy_numeric(text)
   local nearest = ("%." .. #significant - 1 .. "e"):format(number)
   -- At a power of two, the nearest form of this length may belong to the float below.
   return tonumber(nearest) == number and nearest:match("^[^e]*"):gsub("%D", "") ~= significant
+end
+
+---Whether this is a whole number that no integer of Lua can hold, even if a float happens to be exact.
+---@param text string
+---@return boolean
+function M.exceeds_integer(text)
+  if text:find("^-?%d+$") then
+    return math.type(tonumber(text)) == "float"
+  end
+  return M.is_lossy_numeric(text)
+end
+
+-- A quick test that spares most texts the search, also those with times in nanoseconds: 19 digits fit unless they begin with 9.
+---@param text string
+---@return boolean
+local function may_have_wide(text)
+  if not core.has_digits(text, LONG) then
+    return false
+  end
+  return core.has_digits(text, LONG + 1) or text:find(NEAR_LIMIT) ~= nil
 end
 
 -- The end of the string whose opening quote is before `at`.
@@ -65,17 +87,18 @@ end
 
 ---The text with these numbers as strings, which fields of a schema accept.
 ---@param text string
+---@param is_meant? fun(number: string): boolean Replaces the test of a long number.
 ---@return string
-function M.quote(text)
-  if not core.has_digits(text, LONG) then
+function M.quote(text, is_meant)
+  if not may_have_wide(text) then
     return text
   end
   local parts, at = {}, 1
-  local from, to = find(text, at)
+  local from, to = find(text, at, is_meant)
   while from do
     parts[#parts + 1] = text:sub(at, from - 1) .. '"' .. text:sub(from, to) .. '"'
     at = to + 1
-    from, to = find(text, at)
+    from, to = find(text, at, is_meant)
   end
   return table.concat(parts) .. text:sub(at)
 end
@@ -86,11 +109,37 @@ end
 ---@return holt.Error|nil err codec
 function M.problem(text, is_meant)
   local from, to = nil, nil
-  if core.has_digits(text, LONG) then
+  if may_have_wide(text) then
     from, to = find(text, 1, is_meant)
   end
   return from and errors.new("codec", ("%s has more digits than a number keeps; write it as a text: \"%s\""):format(text:sub(from, to),
     text:sub(from, to))) or nil
+end
+
+---A sentence that names the first whole number that decoding would round; nil if there is none. The digits that JavaScript and
+---PostgreSQL write for a large float pass.
+---@param text string
+---@return string|nil
+function M.first_rounded(text)
+  if not may_have_wide(text) then
+    return nil
+  end
+  local from, to = find(text, 1, M.is_lossy_numeric)
+  if not from then
+    return nil
+  end
+  local digits = text:sub(from, to)
+  if #digits > SHOWN_DIGITS then
+    digits = digits:sub(1, SHOWN_DIGITS) .. "…"
+  end
+  return digits .. " has more digits than a number keeps"
+end
+
+---How a script reads a text with such a number.
+---@param source string The Lua expression of the text.
+---@return string
+function M.advice(source)
+  return ('use holt.json.decode(%s, { wide = "text" }) to keep the digits, or "float" to round them'):format(source)
 end
 
 return M

@@ -157,7 +157,8 @@ struct connection {
   PGconn *conn;
   PGresult *result; /* being pushed */
   bool is_broken;
-  bool has_rows; /* the present statement has given a row */
+  bool has_rows;           /* the present statement has given a row */
+  bool has_repeated_names; /* two columns of the present statement have one name */
   enum stage stage;
   char trailer_tag[16]; /* of the trailer's last statement; empty after a failure */
   char warning[256];    /* the server's last one since the statement was sent */
@@ -376,28 +377,51 @@ static int l_transfer(lua_State *L) {
   return push_flush(L, c);
 }
 
+/* The name of a column whose value the row on top of the stack lacks, because a later column of that name has
+ * another value; NULL if there is none. */
+static const char *find_hidden_column(lua_State *L, const PGresult *result) {
+  for (int i = 0; i < PQnfields(result); i++) {
+    lua_getfield(L, -1, PQfname(result, i));
+    const char *kept = lua_tostring(L, -1);
+    bool is_null = PQgetisnull(result, 0, i);
+    bool is_kept = kept == NULL ? is_null : !is_null && strcmp(kept, PQgetvalue(result, 0, i)) == 0;
+    lua_pop(L, 1);
+    if (!is_kept) return PQfname(result, i);
+  }
+  return NULL;
+}
+
+static void push_column_types(lua_State *L, struct connection *c) {
+  int count = PQnfields(c->result);
+  c->has_repeated_names = false;
+  lua_createtable(L, 0, count);
+  for (int i = 0; i < count; i++) {
+    const char *name = PQfname(c->result, i);
+    if (lua_getfield(L, -1, name) != LUA_TNIL) c->has_repeated_names = true;
+    lua_pop(L, 1);
+    lua_pushinteger(L, PQftype(c->result, i));
+    lua_setfield(L, -2, name);
+  }
+}
+
 static int push_row(lua_State *L, struct connection *c) {
   int count = PQnfields(c->result);
   lua_Integer size = ROW_BYTES;
   lua_pushliteral(L, "row");
+  if (c->has_rows)
+    lua_pushnil(L);
+  else
+    push_column_types(L, c);
+  c->has_rows = true;
   lua_createtable(L, 0, count);
   for (int i = 0; i < count; i++) {
     size += FIELD_BYTES + PQgetlength(c->result, 0, i);
     set_text(L, PQfname(c->result, i), PQgetisnull(c->result, 0, i) ? NULL : PQgetvalue(c->result, 0, i));
   }
+  const char *hidden = c->has_repeated_names ? find_hidden_column(L, c->result) : NULL;
   lua_pushinteger(L, size);
-  if (c->has_rows) return 3;
-  c->has_rows = true;
-  lua_createtable(L, 0, count);
-  const char *duplicate = NULL;
-  for (int i = 0; i < count; i++) {
-    const char *name = PQfname(c->result, i);
-    if (lua_getfield(L, -1, name) != LUA_TNIL) duplicate = name;
-    lua_pop(L, 1);
-    lua_pushinteger(L, PQftype(c->result, i));
-    lua_setfield(L, -2, name);
-  }
-  lua_pushstring(L, duplicate);
+  lua_rotate(L, -3, -1); /* The types follow the row and its size. */
+  lua_pushstring(L, hidden);
   return 5;
 }
 
@@ -494,7 +518,8 @@ static bool skip_trailer(struct connection *c) {
 }
 
 /* conn:next() -> the next part of the answer:
- *   "row", { name = text }, bytes, { name = type } and a duplicate name? with the first row of a statement
+ *   "row", { name = text }, bytes, { name = type } with the first row of a statement, and the name of two
+ *                                       columns whose values differ in this row
  *   "done", tag, had_rows               a statement has run; an error may still undo it
  *   "types", { type, ... }              of the parameters; the last such list counts
  *   "error", fields

@@ -8,16 +8,16 @@
 #include "base/buf.h"
 #include "base/err.h"
 
-/* Whether a table had both an integer and its text as keys, so that the text's value was left out. */
-struct holt_json_collision {
-  bool is_found;
-  lua_Integer key; /* The least such integer. */
+struct holt_json_options {
+  lua_Integer argument; /* The value's place among the arguments, for messages. */
+  int depth_max;
+  bool keeps_keys; /* Refuse a table that would be read back with other keys. */
 };
 
 /* Append the value on top of the stack to `out`. Returns 0, or HOLT_ECODEC with a sentence that says where in
- * `argument` the offending value is; then `out` ends with a part of the text. Never raises. */
-int holt_json_encode(lua_State *L, lua_Integer argument, int depth_max, struct holt_writer *out,
-                     struct holt_json_collision *collision, struct holt_err *err);
+ * the argument the offending value is; then `out` ends with a part of the text. Never raises. */
+int holt_json_encode(lua_State *L, const struct holt_json_options *options, struct holt_writer *out,
+                     struct holt_err *err);
 
 /* Whether every reader of JSON gets the value on top of the stack back unchanged. lua/holt/util/jsonable.lua
  * lists the values for which this is false. */

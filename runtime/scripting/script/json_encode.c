@@ -3,7 +3,8 @@
  * - Every number is read back bit for bit, and a whole float keeps its ".0".
  * - A table whose keys are all integers from 1 on is an array, with null in its gaps. If most of it would
  *   be gaps, it is an object. An empty table is an object, unless it is marked as an array.
- * - If a table has both an integer and its text as keys, only the integer's value is written.
+ * - If a table has both an integer and its text as keys, it is refused. With `keeps_keys`, so is each
+ *   table whose integer keys do not make it a list without gaps.
  * - Strings are written as they are, apart from the escapes that JSON demands. */
 #include <errno.h>
 #include <math.h>
@@ -22,12 +23,13 @@
 #define SCALAR_BYTES     4
 #define SHORT_ARRAY      10 /* Up to this length, an array may have any number of gaps. */
 #define SAFE_INTEGER_MAX ((INT64_C(1) << 53) - 1)
+#define KEY_ADVICE       "; index the table with tostring(key), or fill the gaps of a list with holt.null"
 
 struct encoder {
   lua_State *L;
   struct holt_writer *out;
   struct holt_err *err;
-  struct holt_json_collision *collision;
+  bool keeps_keys;
   size_t estimate_bytes;
   int extra_depth;
 };
@@ -157,6 +159,13 @@ static lua_Integer array_length(lua_State *L, int table) {
   return length <= SHORT_ARRAY || length <= 2 * count ? length : 0;
 }
 
+static int refuse_key(struct encoder *e, const struct holt_codec_path *path, lua_Integer key,
+                      const char *why) {
+  char what[160];
+  snprintf(what, sizeof what, "the key " LUA_INTEGER_FMT " %s", key, why);
+  return holt_codec_fail(path, e->err, what);
+}
+
 static int encode_array(struct encoder *e, int table, lua_Integer length,
                         const struct holt_codec_path *path) {
   struct holt_codec_path inner = {.outer = path, .L = e->L};
@@ -164,7 +173,8 @@ static int encode_array(struct encoder *e, int table, lua_Integer length,
   for (inner.index = 1; inner.index <= length; inner.index++) {
     put_char(e->out, inner.index == 1 ? '[' : ',');
     lua_settop(e->L, table);
-    lua_rawgeti(e->L, table, inner.index);
+    bool is_gap = lua_rawgeti(e->L, table, inner.index) == LUA_TNIL;
+    if (is_gap && e->keeps_keys) return refuse_key(e, path, length, "follows a gap" KEY_ADVICE);
     int rc = encode(e, table + 1, &inner);
     if (rc != 0) return rc;
   }
@@ -183,24 +193,26 @@ static int encode_key(struct encoder *e, const struct holt_codec_path *path) {
   return count_bytes(e, SCALAR_BYTES, path);
 }
 
-/* Whether the key above the table is the text of an integer that is a key too. If so, it is recorded. */
-static bool find_collision(struct encoder *e, int table) {
-  if (lua_type(e->L, table + 1) != LUA_TSTRING) return false;
+/* Refuse the key of an object if it would be lost or changed. The key lies above the table. */
+static int check_key(struct encoder *e, int table, const struct holt_codec_path *path) {
+  if (e->keeps_keys && lua_isinteger(e->L, table + 1))
+    return refuse_key(e, path, lua_tointeger(e->L, table + 1), "would be read back as a string" KEY_ADVICE);
+  if (lua_type(e->L, table + 1) != LUA_TSTRING) return 0;
   size_t len;
   const char *text = lua_tolstring(e->L, table + 1, &len);
   char first_digit = text[text[0] == '-' ? 1 : 0];
-  if (first_digit > '9' || first_digit < '0') return false;
-  if (first_digit == '0' && len > 1) return false;
+  if (first_digit > '9' || first_digit < '0') return 0;
+  if (first_digit == '0' && len > 1) return 0;
   char *end;
   errno = 0;
   lua_Integer number = strtoll(text, &end, 10);
-  if (errno != 0 || end != text + len) return false;
+  if (errno != 0 || end != text + len) return 0;
   bool is_key = lua_rawgeti(e->L, table, number) != LUA_TNIL;
   lua_pop(e->L, 1);
-  if (!is_key) return false;
-  if (!e->collision->is_found || number < e->collision->key)
-    *e->collision = (struct holt_json_collision){.is_found = true, .key = number};
-  return true;
+  if (!is_key) return 0;
+  return refuse_key(e, path, number,
+                    "occurs as a number and as a string, and JSON can keep only one; "
+                    "index the table with tostring(key)");
 }
 
 /* The first key and its value lie above the table. */
@@ -208,13 +220,11 @@ static int encode_object(struct encoder *e, int table, const struct holt_codec_p
   struct holt_codec_path inner = {.outer = path, .L = e->L, .key = table + 1};
   char separator = '{';
   do {
-    if (find_collision(e, table)) {
-      lua_pop(e->L, 1);
-      continue;
-    }
+    int rc = check_key(e, table, path);
+    if (rc != 0) return rc;
     put_char(e->out, separator);
     separator = ',';
-    int rc = encode_key(e, &inner);
+    rc = encode_key(e, &inner);
     put_char(e->out, ':');
     if (rc == 0) rc = encode(e, table + 2, &inner);
     if (rc != 0) return rc;
@@ -257,28 +267,27 @@ static int encode(struct encoder *e, int at, struct holt_codec_path *path) {
   return type == LUA_TNIL ? 0 : count_bytes(e, SCALAR_BYTES, path);
 }
 
-static int encode_top(lua_State *L, lua_Integer argument, int depth_max, struct holt_writer *out,
-                      struct holt_json_collision *collision, struct holt_err *err) {
-  *collision = (struct holt_json_collision){0};
+static int encode_top(lua_State *L, const struct holt_json_options *options, struct holt_writer *out,
+                      struct holt_err *err) {
   struct encoder e = {.L = L,
                       .out = out,
                       .err = err,
-                      .collision = collision,
-                      .extra_depth = depth_max - HOLT_CODEC_DEPTH_MAX};
-  struct holt_codec_path path = {.L = L, .index = argument};
+                      .keeps_keys = options->keeps_keys,
+                      .extra_depth = options->depth_max - HOLT_CODEC_DEPTH_MAX};
+  struct holt_codec_path path = {.L = L, .index = options->argument};
   int top = lua_gettop(L);
   int rc = encode(&e, top, &path);
   lua_settop(L, top);
   return rc;
 }
 
-int holt_json_encode(lua_State *L, lua_Integer argument, int depth_max, struct holt_writer *out,
-                     struct holt_json_collision *collision, struct holt_err *err) {
-  int rc = encode_top(L, argument, depth_max, out, collision, err);
+int holt_json_encode(lua_State *L, const struct holt_json_options *options, struct holt_writer *out,
+                     struct holt_err *err) {
+  int rc = encode_top(L, options, out, err);
   if (rc != HOLT_EAGAIN) return rc;
   rc = holt_lua_resolve_proxies(L, -1, err);
   out->len = 0;
-  if (rc == 0) rc = encode_top(L, argument, depth_max, out, collision, err);
+  if (rc == 0) rc = encode_top(L, options, out, err);
   return rc == HOLT_EAGAIN ? holt_lua_refuse_proxy(err) : rc;
 }
 

@@ -2,7 +2,7 @@
 -- @module holt.cli.bench.stage
 local children = require("holt.cli.lib.launch.children")
 local core = require("holt.core")
-local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local lists = require("holt.util.lists")
 local progress_bar = require("holt.util.progress")
 local shell = require("holt.util.shell")
@@ -55,7 +55,7 @@ function Stage:start(name, flags)
     end
   end
   local child, err = self.group:start(name, command, function(_, line, which)
-    local result = which == "stdout" and json.decode(line)
+    local result = which == "stdout" and json_reader.decode(line)
     progress_bar("", nil)
     if type(result) ~= "table" then
       io.stderr:write(line, "\n")

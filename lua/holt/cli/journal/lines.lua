@@ -95,9 +95,7 @@ local function text_of_object(value, depth)
       names[#names + 1] = name
       values[name] = item
     elseif json_keys.is_shadowed(value, tostring(key)) then
-      local number = tonumber(key) --[[@as integer]]
-      values[name] = value[number]
-      json_keys.warn_of_collision(number)
+      fail(("the key %s occurs as a number and as a string, and JSON can keep only one; read this entry in a script"):format(key))
     end
   end
   table.sort(names)
@@ -257,7 +255,7 @@ local function parse(line, has_schema, place)
   if texts.first_invalid(line) then
     fail(('this is %s, or write bytes as {"$hex": "00ff"}'):format(texts.NOT_UTF8))
   end
-  local value, err = json.decode(line)
+  local value, err = json_reader.decode(line)
   if value == nil then
     fail(json_reader.ending_problem(line) or "not a line of JSON: " .. err.message:gsub("^json: ", ""))
   elseif type(value) ~= "table" then
@@ -271,7 +269,7 @@ local function parse(line, has_schema, place)
     payload = {}
   end
   if seen.is_wide and has_schema then -- its fields accept numbers as text, which keeps every digit
-    payload = restore(json.decode(wide.quote(line)).payload, {})
+    payload = restore(json_reader.decode(wide.quote(line)).payload, {})
   elseif seen.is_wide then
     err = wide.problem(line)
   end

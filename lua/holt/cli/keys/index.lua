@@ -2,6 +2,7 @@
 -- @module holt.cli.keys.index
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local lists = require("holt.util.lists")
 local time = require("holt.time")
 
@@ -41,7 +42,7 @@ local function is_list_of_strings(value)
 end
 
 local function entry_of(line)
-  local found = json.decode(line)
+  local found = json_reader.decode(line)
   if type(found) ~= "table" or type(found.name) ~= "string" or type(found.serial) ~= "string" then
     return nil
   elseif found.hosts and not is_list_of_strings(found.hosts) then

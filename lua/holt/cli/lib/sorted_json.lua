@@ -32,17 +32,8 @@ local function sorted_pairs(t)
   end
 end
 
-local encode = json_keys.ordered_encoder(core.json_encode, sorted_pairs)
-
----@param value any Decoded data.
----@return string|nil text
----@return string? problem
-function M.encode(value)
-  local text, problem = encode(value)
-  if not text then
-    return nil, problem
-  end
-  return text
-end
+---The text of decoded data, or nil and a problem.
+---@type fun(value: any): string|nil, string?
+M.encode = json_keys.ordered_encoder(core.json_encode, sorted_pairs)
 
 return M

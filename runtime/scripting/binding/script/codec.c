@@ -36,7 +36,7 @@ static int l_msgpack_decode(lua_State *L) {
   return count + 1;
 }
 
-/* json_encode(value, number of the argument, depth_max) -> text | text, nil, colliding key | nil, problem;
+/* json_encode(value, number of the argument, depth_max, keeps_keys) -> text | nil, problem;
  * upvalue 1 is the writer */
 static int l_json_encode(lua_State *L) {
   struct holt_writer *out = lua_touserdata(L, lua_upvalueindex(1));
@@ -44,10 +44,11 @@ static int l_json_encode(lua_State *L) {
   luaL_argcheck(L, depth_max >= HOLT_CODEC_DEPTH_MAX && depth_max <= 1000, 3,
                 "internal error: expected a depth of 100 to 1000");
   struct holt_err err;
-  struct holt_json_collision collision;
+  struct holt_json_options options = {
+      .argument = argument, .depth_max = (int)depth_max, .keeps_keys = lua_toboolean(L, 4)};
   lua_settop(L, 1);
   out->len = 0;
-  if (holt_json_encode(L, argument, (int)depth_max, out, &collision, &err) != 0) {
+  if (holt_json_encode(L, &options, out, &err) != 0) {
     holt_writer_free(out);
     lua_pushnil(L);
     lua_pushstring(L, err.message);
@@ -55,10 +56,7 @@ static int l_json_encode(lua_State *L) {
   }
   lua_pushlstring(L, (const char *)out->data, out->len);
   if (out->cap > KEPT_BYTES) holt_writer_free(out);
-  if (!collision.is_found) return 1;
-  lua_pushnil(L);
-  lua_pushinteger(L, collision.key);
-  return 3;
+  return 1;
 }
 
 static int l_json_is_exact(lua_State *L) {

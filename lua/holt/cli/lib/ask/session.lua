@@ -4,6 +4,7 @@ local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
@@ -17,7 +18,7 @@ Session.__index = Session
 
 local function read_answers(self)
   for line in function() return self.stream:read_line() end do
-    local answer = json.decode(line)
+    local answer = json_reader.decode(line)
     self.askers:wake_all(answer, nil, function(asker) return type(answer) == "table" and asker.id == answer.id end)
   end
   self.is_over = true

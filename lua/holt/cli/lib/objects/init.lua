@@ -3,6 +3,7 @@
 -- @module holt.cli.lib.objects
 local jobs = require("holt.cli.lib.terminal.jobs")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local sorted_json = require("holt.cli.lib.sorted_json")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.objects.verbs")
@@ -16,7 +17,7 @@ M.KEY_JSON = KEY_JSON
 -- An argument of the command line: decoded if it is JSON, else the text itself; nil and a message for a number that would be rounded.
 -- With `what`, the argument's name, a text that looks like JSON gets a warning.
 function M.value_of(text, what)
-  local value, err = json.decode(text)
+  local value, err = json_reader.decode(text)
   if err then
     if what and text:find("^%s*[{[]") then
       term.say("warning: %s is not valid JSON (%s), and is used as a string; fix it, or give --text", what, err.message)
@@ -34,7 +35,7 @@ end
 local function read_key(request, field, values, prefix)
   local text, err = request[field], nil
   if text and values.json_key then
-    request[field], err = json.decode(text)
+    request[field], err = json_reader.decode(text)
     err = err or wide.problem(text)
   end
   return err and ("%s--json-key: %s"):format(prefix, tostring(err))

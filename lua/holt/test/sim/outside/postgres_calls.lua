@@ -3,6 +3,7 @@
 -- @module holt.test.sim.outside.postgres_calls
 local core = require("holt.core")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local lists = require("holt.util.lists")
 local tables = require("holt.util.tables")
 local waiting = require("holt.test.waiting")
@@ -63,7 +64,7 @@ end
 function READERS.json(value)
   if type(value) ~= "string" then
     return (json.encode(value))
-  elseif json.decode(value) ~= nil then
+  elseif json_reader.decode(value) ~= nil then
     return value
   end
 end

@@ -9,6 +9,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local launched = require("holt.cli.lib.launch.launched")
 local lists = require("holt.util.lists")
 local rolling = require("holt.cli.lib.launch.rolling")
@@ -101,7 +102,7 @@ end
 ---@param client integer
 ---@param line string
 function Server:answer(client, line)
-  local request = json.decode(line)
+  local request = json_reader.decode(line)
   if type(request) ~= "table" then
     request = {}
   end

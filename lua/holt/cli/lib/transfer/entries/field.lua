@@ -5,6 +5,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local sorted_json = require("holt.cli.lib.sorted_json")
 
 local M = {}
@@ -37,7 +38,7 @@ end
 -- The value, or nil if the bytes cannot be decoded.
 local function value_of(codec, bytes)
   if codec == JSON then
-    return (json.decode(bytes))
+    return (json_reader.decode(bytes))
   elseif codec == RAW then
     return bytes
   elseif codec == MSGPACK then
@@ -58,7 +59,7 @@ local function text_of(codec, bytes)
     return nil
   end
   if codec ~= RAW and type(value) ~= "string" and math.type(value) ~= "integer" then -- read it back, as deep as it lies in a line
-    value = (json.decode("[" .. text .. "]") or {})[1]
+    value = (json_reader.decode("[" .. text .. "]") or {})[1]
   end
   if codec == JSON and type(value) == "table" then -- the order of its fields is not part of it
     return text

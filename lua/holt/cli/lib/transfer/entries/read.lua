@@ -300,7 +300,7 @@ function Reader:parse(text)
   end
   ---@cast text string
   text = texts.without_mark(text) -- Any line may be the first of a file that was appended.
-  local line, err = json.decode(text)
+  local line, err = json_reader.decode(text)
   err = err or wide.problem(text)
   if err then
     wrong("%s", json_reader.ending_problem(text) or err.message)
