@@ -139,6 +139,7 @@ describe("holt workflow", function()
     end)
 
     it("says why a run is stuck, retries it, and cancels it", function()
+      test.expect_error("a bug")
       workflow("start", "order", "a", "bug")
       says(1, "a bug; fix the cause, then: holt workflow retry order a", "result", "order", "a", "--wait", "600")
       prints("\nerror [^\n]*a bug.*holt workflow cancel order a$", "get", "order", "a")

@@ -233,7 +233,7 @@ describe("clients that wait", function()
       for i, client in ipairs(clients) do
         is_deaf = function() return i <= 3 end
         holt.go(function()
-          local lock = client:semaphore("pool", 4, { wait = PATIENCE })
+          local lock = client:semaphore("pool", 4, { wait = PATIENCE, try = true }) -- Most still wait at the end.
           locks[#locks + 1] = lock
         end)
         await_questions("locks.wait", i)

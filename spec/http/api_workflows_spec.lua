@@ -98,6 +98,7 @@ for _, place in ipairs { "member", "client" } do
     end)
 
     it("counts, lists, retries and cancels runs", function()
+      test.expect_error("a bug")
       work()
       for id, input in pairs { a = "bug", b = "bug", c = "bug", d = "fine", e = "fine" } do
         ok("POST", "/order/runs", { run = id, input = input })

@@ -173,6 +173,7 @@ describe("a quiet month", function()
   end
 
   it("does not delay the timeout of a job that begins in it", function()
+    test.expect_error("did not end within")
     local script = [[
       slow = node:queue("slow", { timeout = 3600, visibility = 86400, attempts = 1 })
       slow:work(function()

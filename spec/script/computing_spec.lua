@@ -168,6 +168,7 @@ describe("a process that computes", function()
   end)
 
   it("ends a job at its time-out, and goes on", function()
+    test.expect_error("did not end within")
     node:eval([[
       queue = node:queue("q", { attempts = 1, timeout = 0.2 })
       queue:work(function() compute_until("never") end)

@@ -26,6 +26,7 @@ local WORKFLOWS = [[
 ]]
 
 local function open_runs(node)
+  test.expect_error("a bug")
   node:eval(WORKFLOWS)
   node:eval([[
     for _, way in ipairs { "sleep", "signal", "child", "job", "stuck" } do assert(orders:start(way, way)) end
