@@ -5,6 +5,7 @@ local holt = require("holt")
 local keys = require("holt.redis.cluster.keys")
 local members = require("spec.helper.cluster")
 local seeds = require("spec.helper.seeds")
+local shards = require("holt.redis.cluster.shards")
 local slots = require("holt.redis.cluster.slots")
 local test = require("holt.test")
 
@@ -131,6 +132,97 @@ describe("with a Redis Cluster", function()
       end
     end)
 
+    it("accepts a certificate for the name that a server announces, as its endpoint or beside its address", function()
+      local seed = cluster:owner_of("a")
+      local function configure(name, value)
+        for _, server in ipairs(cluster.servers) do
+          server:run("CONFIG", "SET", name, value)
+        end
+      end
+      local function await_names(count)
+        test.wait_until(function() return select(2, seed:run("CLUSTER", "NODES"):gsub(certificates.NAME, "")) == count end)
+      end
+      local function write()
+        local tls = { authority = cluster.authority, name = "holt" }
+        local redis <close> = holt.redis(clusters.url(seed.tls_port), { cluster = true, tls = tls, timeout = PATIENCE })
+        local reply, err = redis:call("SET", "b", 1)
+        return reply or err.code
+      end
+      local files = certificates.get() -- Only the seed has the configured name.
+      seed:run("CONFIG", "SET", "tls-cert-file", files.client_keys, "tls-key-file", files.client_keys)
+      local results = { write() }
+      configure("cluster-announce-hostname", certificates.NAME)
+      await_names(#cluster.servers)
+      results[2] = write()
+      configure("cluster-preferred-endpoint-type", "hostname")
+      results[3] = write()
+      configure("cluster-preferred-endpoint-type", "ip")
+      configure("cluster-announce-hostname", "")
+      seed:run("CONFIG", "SET", "tls-cert-file", files.certificate, "tls-key-file", files.key)
+      assert.same({ "wrong_name", "OK", "OK" }, results)
+    end)
+
+    it("starts from a list of servers while the first is down, also with an AUTH of the script", function()
+      local absent, port = test.free_port(), cluster.servers[2].port
+      local redis <close> = holt.redis({ url = { clusters.url(absent), clusters.url(port) }, cluster = true, timeout = PATIENCE })
+      assert.equal("OK", redis:call("SET", "a", "seeded"))
+      local bare <close> = holt.redis({ url = { "redis://:" .. absent, "redis://:" .. port }, cluster = true, timeout = PATIENCE })
+      assert.equal("OK", bare:call("AUTH", clusters.PASSWORD))
+      assert.equal("seeded", bare:call("GET", "a"))
+    end)
+
+    it("broadcasts or refuses each command whose request_policy names several servers", function()
+      local redis = connect()
+      local OWN_RULE = { PING = true, INFO = true, WAIT = true, WAITAOF = true, ["CLIENT SETNAME"] = true, ["CLIENT SETINFO"] = true }
+      local count = 0
+      local function check(command)
+        local name = command[1]:upper():gsub("|", " ")
+        local policy = table.concat(command[8], " "):match("request_policy:(%S+)")
+        if policy and policy ~= "multi_shard" and not OWN_RULE[name] and not shards.BROADCAST[name] then
+          assert.equal("unsupported", code_of(redis:call(name:lower():match("^(%S+) ?(.*)"))), name)
+          count = count + 1
+        end
+        for _, subcommand in ipairs(command[10]) do
+          check(subcommand)
+        end
+      end
+      for _, command in ipairs(cluster.servers[1]:run("COMMAND")) do
+        check(command)
+      end
+      assert.is_true(count > 20)
+    end)
+
+    it("changes functions at every primary, also after an error at one", function()
+      local redis = connect()
+      local library = "#!lua name=shop\nredis.register_function('tax', function() return %d end)"
+      local function taxes()
+        return { (redis:call("FCALL", "tax", 1, "a")), (redis:call("FCALL", "tax", 1, "b")), (redis:call("FCALL", "tax", 1, "c")) }
+      end
+      cluster:owner_of("b"):run("FUNCTION", "LOAD", library:format(7))
+      local _, err = redis:call("FUNCTION", "LOAD", library:format(16))
+      assert.same({ "remote_error", true, "2 of 3" }, { err.code, err.may_have_run, err.message:match("%d of %d") })
+      assert.same({ 16, 7, 16 }, taxes())
+      assert.equal("shop", redis:call("function", "load", "replace", library:format(19)))
+      assert.same({ 19, 19, 19 }, taxes())
+      assert(redis:call("MULTI"))
+      assert.equal("unsupported", code_of(redis:call("FUNCTION", "FLUSH")))
+      assert(redis:call("DISCARD"))
+      assert.equal("OK", redis:call("FUNCTION", "DELETE", "shop"))
+      assert.same({}, taxes())
+    end)
+
+    it("says that a script exists only if every primary has it", function()
+      local redis = connect()
+      local everywhere = assert(redis:call("SCRIPT", "LOAD", "return 0"))
+      for i, server in ipairs(cluster:primaries()) do
+        assert.same({ 0, 1 }, redis:call("SCRIPT", "EXISTS", server:run("SCRIPT", "LOAD", "return " .. i), everywhere))
+      end
+      assert(redis:call("SCRIPT", "FLUSH"))
+      for _, server in ipairs(cluster:primaries()) do
+        assert.same({ 0 }, server:run("SCRIPT", "EXISTS", everywhere))
+      end
+    end)
+
     it("refuses what concerns all servers, subscriptions, other databases and keys of two slots", function()
       local redis = connect()
       for _, words in ipairs({ { "keys", "*" }, { "SCAN", 0 }, { "DBSIZE" }, { "FLUSHALL" }, { "FLUSHDB" }, { "SELECT", 1 }, { "READONLY" },
@@ -183,6 +275,63 @@ describe("with a Redis Cluster", function()
       cluster:owner_of("b"):run("CLIENT", "KILL", "USER", "app")
       test.wait_until(function() return redis:status().connections == 0 end)
       assert.equal("connection_reset", code_of(redis:call("WAIT", 1, 0)))
+    end)
+
+    it("gives the least count of WAIT at all servers that the task has written to, also when it asks again", function()
+      local redis, replica = connect(), cluster:owner_of("a").partner
+      replica:run("CLIENT", "PAUSE", 600000, "WRITE") -- It applies no write, but stays in the cluster.
+      assert(redis:call("SET", "a", 1))
+      assert(redis:call("SET", "b", 1))
+      local counts = { redis:call("WAIT", 1, 100), (redis:call("WAIT", 1, 100)) }
+      replica:run("CLIENT", "UNPAUSE")
+      assert.same({ 0, 0 }, counts)
+      assert(redis:call("MSET", "a", 2))
+      assert.equal(1, redis:call("WAIT", 1, 0))
+    end)
+
+    it("fails a WAIT for a lost connection, unless an earlier WAIT or job had that write", function()
+      local redis = connect()
+      local function write_and_cut()
+        assert(redis:call("SET", "a", 1))
+        cluster:owner_of("a"):run("CLIENT", "KILL", "USER", "app")
+      end
+      local function write_and_wait()
+        assert(redis:call("SET", "b", 1))
+        local count, err = redis:call("WAIT", 1, 0)
+        return count or err.code
+      end
+      write_and_cut()
+      test.wait_until(function() return redis:status().connections == 0 end)
+      assert.same({ "connection_reset", 1 }, { write_and_wait(), write_and_wait() })
+      write_and_cut()
+      test.wait_until(function() return redis:status().connections == 0 end)
+      require("holt.script.pieces").finish()
+      assert.equal(1, write_and_wait())
+    end)
+
+    it("skips no entry of a stream that moves under an XREAD after $, or under an XREADGROUP", function()
+      local redis = connect()
+      assert(redis:call("XADD", "{stream}1", "1-0", "order", "earlier"))
+      assert(redis:call("XGROUP", "CREATE", "{stream}1", "packers", "$"))
+      local read = holt.go(redis.call, redis, "XREAD", "BLOCK", 0, "STREAMS", "{stream}none", "{stream}1", "$", "$")
+      local grouped = holt.go(redis.call, redis, "XREADGROUP", "GROUP", "packers", "ada", "BLOCK", 0, "STREAMS", "{stream}1", ">")
+      await_blocked(cluster:owner_of("stream"), 2)
+      local migration = cluster:migrate("stream")
+      migration:move_keys()
+      assert(redis:call("XADD", "{stream}1", "2-0", "order", "first"))
+      migration:finish()
+      local expected = { true, { { "{stream}1", { { "2-0", { "order", "first" } } } } } }
+      assert.same(expected, { grouped:join(PATIENCE) })
+      assert.same(expected, { read:join(PATIENCE) })
+    end)
+
+    it("ends a blocked XREADGROUP whose stream is deleted", function()
+      local redis = connect()
+      assert(redis:call("XGROUP", "CREATE", "deleted", "packers", "$", "MKSTREAM"))
+      local read = holt.go(redis.call, redis, "XREADGROUP", "GROUP", "packers", "ada", "BLOCK", 0, "STREAMS", "deleted", ">")
+      await_blocked(cluster:owner_of("deleted"), 1)
+      assert(redis:call("DEL", "deleted"))
+      assert.matches("^NOGROUP", select(3, read:join(PATIENCE)).cause)
     end)
 
     it("follows ASK with ASKING before each command, waits out TRYAGAIN, and then follows MOVED", function()
@@ -359,23 +508,60 @@ describe("with a Redis Cluster", function()
       assert.same({ 0, 0 }, { redis:call("EXISTS", "{a}never"), redis:call("EXISTS", "{b}never") })
     end)
 
-    it("follows no redirection, and works when it is begun again", function()
+    it("follows ASK and MOVED at its first key, and no later redirection", function()
       local redis = connect()
       local function begin()
         assert(redis:call("MULTI"))
-        return redis:call("INCR", "moving")
+        assert(redis:call("PING"))
+        assert.equal("QUEUED", redis:call("INCR", "moving"))
       end
-      assert(begin())
+      begin()
       cluster:migrate("moving"):finish()
       assert.equal("again", code_of(redis:call("EXEC")))
       local migration = cluster:migrate("moving")
-      assert.equal("again", code_of(begin()))
-      assert.equal("again", code_of(redis:call("INCR", "moving")))
-      assert.equal("again", code_of(redis:call("EXEC")))
+      begin()
+      assert.same({ "PONG", 1 }, redis:call("EXEC"))
       migration:finish()
-      assert.equal("again", code_of(begin()))
-      assert(begin())
-      assert.same({ 1 }, redis:call("EXEC"))
+      begin()
+      assert.same({ "PONG", 2 }, redis:call("EXEC"))
+    end)
+
+    it("watches a key that has moved, and writes no key that has not", function()
+      local redis, other = connect(), connect()
+      assert(redis:call("MSET", "{half}moved", 10, "{half}left", 20))
+      local migration = cluster:migrate("half")
+      migration.from:run("MIGRATE", "127.0.0.1", migration.to.tls_port, "{half}moved", 0, 60000, "AUTH", clusters.PASSWORD)
+      local function commit(opening, ...)
+        assert(redis:call(opening, "{half}moved"))
+        assert(redis:call("MULTI"))
+        for _, key in ipairs({ ... }) do
+          redis:call("INCR", key)
+        end
+        local replies, err = redis:call("EXEC")
+        return replies or err.code
+      end
+      assert.same({ 11 }, commit("WATCH", "{half}moved"))
+      assert.equal("again", commit("WATCH", "{half}left"))
+      assert.equal("again", commit("GET", "{half}moved", "{half}left"))
+      assert.equal("again", commit("GET", "{half}left", "{half}moved"))
+      assert(redis:call("WATCH", "{half}moved"))
+      assert.equal("again", code_of(redis:call("WATCH", "{half}left")))
+      assert.equal(12, other:call("INCR", "{half}moved"))
+      assert(redis:call("MULTI"))
+      assert(redis:call("INCR", "{half}moved"))
+      assert.same({}, { redis:call("EXEC") })
+      migration:finish()
+      assert.same({ "12", "20" }, redis:call("MGET", "{half}moved", "{half}left"))
+    end)
+
+    it("fails an EXEC with a failed command, and WAIT still covers the others", function()
+      local redis = connect()
+      assert(redis:call("MULTI"))
+      assert(redis:call("SET", "{failed}1", "text"))
+      assert(redis:call("INCR", "{failed}1"))
+      local _, err = redis:call("EXEC")
+      assert.same({ "remote_error", "OK" }, { err.code, err.replies[1] })
+      assert.equal(1, redis:call("WAIT", 1, 0))
     end)
   end)
 

@@ -22,8 +22,9 @@ describe("the replies of a Redis Cluster", function()
 
   it("may list servers without a usable address, and further fields", function()
     local asked, replica = { host = "asked", port = 1 }, { host = "::1", port = 2 }
+    local named = { host = "asked", port = 1, id = "id", hostname = "a" }
     assert.same({
-      { first = 0, last = 9, primary = asked, servers = { asked, asked } },
+      { first = 0, last = 9, primary = named, servers = { named, asked } },
       { first = 10, last = 10, servers = { replica } },
     }, slots.parse_ranges({
       { 0, 9, { holt.null, 1, "id", { "hostname", "a" } }, { "", 1 }, { "", 0 } },
@@ -159,6 +160,37 @@ describe("a client of a Redis Cluster that misbehaves", function()
     task:join()
     assert.same({ "canceled", "connection_reset", "connection_reset" }, codes)
     assert.is_nil(server.counts.SET)
+  end)
+
+  it("believes no slots that share no node id with the known ones, and sends their server nothing until it is back", function()
+    local id = "a"
+    local server <close> = mock(1, function(name, port)
+      return name == "CLUSTER" and ("*1\r\n*3\r\n:0\r\n:16383\r\n*3\r\n$0\r\n\r\n:%d\r\n+%s\r\n"):format(port, id) or nil
+    end)
+    local redis, reports = server.redis, {}
+    redis.events:on("error", function(err) table.insert(reports, err.code) end)
+    test.wait_until(function() return redis:call("GET", "k") end)
+    id = "b"
+    test.wait_until(function()
+      local _, err = redis:call("SCRIPT", "FLUSH") -- It reloads the slots.
+      return err.code == "unreachable" and err.message:find("another Redis Cluster")
+    end)
+    assert.is_nil(redis:call("SET", "k", 1))
+    assert.same({ nil, nil, { "unreachable" } }, { server.counts.SCRIPT, server.counts.SET, reports })
+    id = "a"
+    test.wait_until(function() return redis:call("SET", "k", 1) end)
+  end)
+
+  it("refuses a list of URLs that is empty, lacks the option, or has two logins", function()
+    for text, options in pairs({
+      ["names no server"] = { url = {}, cluster = true },
+      ["cluster = true"] = { url = { "redis://a", "redis://b" } },
+      ["no 'host'"] = { url = { "redis://a", "redis://b" }, cluster = true, host = "c" },
+      ["may differ only"] = { url = { "redis://a", "rediss://b" }, cluster = true },
+      ["only in host and port"] = { url = { "redis://:one@a", "redis://:two@b" }, cluster = true },
+    }) do
+      assert.error_matches(function() holt.redis(options) end, text)
+    end
   end)
 
   it("gives connection_refused if no server is there", function()

@@ -309,6 +309,19 @@ describe("a client of Redis", function()
       assert.equal("6", client:call("GET", "stock"))
     end)
 
+    it("fails an EXEC with a failed command, and keeps the replies of the others, which have run", function()
+      assert(client:call("MSET", "stock", 10, "orders", 0))
+      assert(client:call("MULTI"))
+      assert(client:call("DECR", "stock"))
+      assert(client:call("EVAL", "return redis.error_reply('TRYAGAIN later')", 0))
+      assert(client:call("RPUSH", "orders", "tea"))
+      local replies, err = client:call("exec")
+      assert.same({ nil, "remote_error", true, "TRYAGAIN later" }, { replies, err.code, err.may_have_run, err.cause })
+      assert.matches("command 2 of 3 .* the other commands have run", err.message)
+      assert.same({ 9, "WRONGTYPE" }, { err.replies[1], err.replies[3].cause:match("%u+") })
+      assert.equal("9", client:call("GET", "stock"))
+    end)
+
     it("keeps the commands of other tasks out of a transaction", function()
       assert(client:call("SET", "colour", "green"))
       assert(client:call("MULTI"))
@@ -425,6 +438,7 @@ describe("a client of Redis", function()
     end)
 
     it("keeps the transaction of a failed request, job or journal handler out of the next one", function()
+      nodes.expect_error("the first run fails")
       nodes.holt("run", nodes.write("left.lua", ([[
         local holt = require("holt")
         local node, redis, runs = holt.node { data = %q, cluster = { name = "c", members = 1 } }, holt.redis { port = %d }, {}

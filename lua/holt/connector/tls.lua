@@ -66,6 +66,14 @@ end
 ---@field authority? string `trusted`, if the script has named it.
 ---@field keys? string
 
+---A host as a certificate names it: without a final dot, or the zone of an IPv6 address.
+---@param host string
+---@return string|nil name Nil if it is not a host name.
+function M.name_of(host)
+  local name = host:gsub("%.$", ""):gsub("%%.*", "")
+  return #name <= 253 and name:match("^[%w_:][%w_:.-]*$") or nil
+end
+
 ---The terms of a connection. With terms a client never goes on without TLS. Raises at the script's line.
 ---@param what string
 ---@param tls? holt.ClientTls|false From `M.check`.
@@ -79,10 +87,11 @@ function M.terms(what, tls, host, secure_scheme)
     return nil
   end
   tls = tls or {}
-  local name = (tls.name or host):gsub("%.$", ""):gsub("%%.*", "") -- no final dot, no zone of IPv6
-  if #name > 253 or not name:find("^[%w_:][%w_:.-]*$") then
-    arguments.refuse(what .. ": in option 'tls'", "%q is not a host name", name)
+  local name = M.name_of(tls.name or host)
+  if not name then
+    arguments.refuse(what .. ": in option 'tls'", "%q is not a host name", tls.name or host)
   end
+  ---@cast name string
   local verifies = tls.verify ~= false
   local authority = verifies and tls.authority or nil
   return { name = name, verifies = verifies, authority = authority, trusted = authority or verifies and M.system_authorities() or nil,

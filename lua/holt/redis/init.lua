@@ -8,12 +8,14 @@ local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local float = require("holt.connector.float")
+local lists = require("holt.util.lists")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
 local pools = require("holt.redis.pool")
 local sessions = require("holt.redis.session")
 local settings = require("holt.connector.settings")
 local stats = require("holt.connector.stats")
+local tables = require("holt.util.tables")
 local tls = require("holt.connector.tls")
 local trace = require("holt.trace")
 local urls = require("holt.connector.url")
@@ -21,6 +23,7 @@ local urls = require("holt.connector.url")
 local M = {}
 
 local RULES = settings.rules({
+  url = { "string|list", is_hidden = true },
   host = { "string" },
   port = { "integer", min = 1, max = 65535 },
   database = { "integer", min = 0 },
@@ -89,7 +92,7 @@ function Redis:call(...)
   if trace.is_on then
     reply, err = require("holt.redis.spans").call(self.sessions, self.pool, words)
   else
-    reply, err = self.sessions:call(words)
+    reply, err = self.sessions:run(words)
   end
   if err then
     self.pool.stats.errors = self.pool.stats.errors + 1
@@ -139,9 +142,10 @@ end
 
 -- Fill in from the URL what the options do not say. Returns a problem, if there is one.
 ---@param given table
+---@param text string
 ---@return string|nil
-local function take_url(given)
-  local url, problem = urls.parse(given.url, PORTS)
+local function take_url(given, text)
+  local url, problem = urls.parse(text, PORTS)
   if not url then
     return problem
   end
@@ -158,13 +162,37 @@ local function take_url(given)
   given.database, given.secure_scheme = given.database or tonumber(database), url.scheme == "rediss" and url.scheme
 end
 
+---Take the option `url` into `given`. Raises at the script's line.
+---@param given table
+---@return holt.RedisEndpoint[] others The servers of a list after its first one.
+local function take_urls(given)
+  local texts = type(given.url) == "table" and given.url or { given.url }
+  if given.url and not texts[1] then
+    arguments.refuse("holt.redis", "option 'url' names no server")
+  elseif texts[2] and (given.host or not given.cluster) then
+    arguments.refuse("holt.redis", "several URLs name the servers of a Redis Cluster: give cluster = true, and no 'host'")
+  end
+  local others = {}
+  for i = 2, #texts do
+    others[i - 1] = tables.merged(given)
+    arguments.refuse_if("holt.redis", take_url(others[i - 1], texts[i]))
+  end
+  arguments.refuse_if("holt.redis", texts[1] and take_url(given, texts[1]))
+  for _, other in ipairs(others) do
+    if lists.any({ "secure_scheme", "user", "password", "database" }, function(name) return other[name] ~= given[name] end) then
+      arguments.refuse("holt.redis", "the URLs of a list may differ only in host and port")
+    end
+  end
+  return others
+end
+
 ---Create a client; it connects on first use.
 ---@param first? string|table
 ---@param second? table
 ---@return holt.RedisClient
 function M.new(first, second)
   local given = settings.check("holt.redis", RULES, first, second)
-  arguments.refuse_if("holt.redis", given.url and take_url(given))
+  local other_seeds = take_urls(given)
   if given.cluster and (given.database or 0) ~= 0 then
     arguments.refuse("holt.redis", "a Redis Cluster has only database 0, got database %d", given.database)
   end
@@ -186,7 +214,7 @@ function M.new(first, second)
   })
   local self = { is_cluster = given.cluster == true, prefix = given.prefix or "holt:", events = pool.dialer:events("redis.events") }
   if self.is_cluster then
-    local servers = require("holt.redis.cluster.servers").new(pool)
+    local servers = require("holt.redis.cluster.servers").new(pool, other_seeds)
     self.pool = servers
     self.sessions = require("holt.redis.cluster.session").new(servers)
   else

@@ -14,6 +14,7 @@ local lists = require("holt.util.lists")
 local semaphore = require("holt.util.semaphore")
 local settings = require("holt.connector.settings")
 local tables = require("holt.util.tables")
+local tls = require("holt.connector.tls")
 local urls = require("holt.connector.url")
 
 local M = {}
@@ -53,6 +54,7 @@ local SETTINGS = { "AUTH", "HELLO", "CLIENT SETNAME", "CLIENT NO-EVICT", "CLIENT
 ---@field private settings table<string, string[]> Commands of the script that each login repeats, by their name in SETTINGS.
 ---@field private places holt.LocalSemaphore Of transactions.
 ---@field private not_before number
+---@field private tls_names string[] The server's certificate must have one of them. The last one that it had is the first.
 local Pool = {}
 Pool.__index = Pool
 
@@ -114,11 +116,12 @@ end
 ---@param address string
 ---@param database integer
 ---@param first? string[]
+---@param tls_name? string
 ---@return holt.RedisLine|nil
 ---@return holt.Error? err
-function Pool:open(stream, address, database, first)
+function Pool:open(stream, address, database, first, tls_name)
   stream:tune(KEEPALIVE) -- a tuned stream also gives what has arrived before a write failed
-  local err = self.tls and require("holt.net.tls").shake_hands(stream, self.tls, self.timeout)
+  local err = self.tls and require("holt.net.tls").shake_hands(stream, tables.merged(self.tls, { name = tls_name }), self.timeout)
   if err then
     stream:close(true)
     return nil, errors.new(err.code, ("TLS with %s: %s"):format(self.label, err.message))
@@ -145,12 +148,23 @@ function Pool:connect(database, dial, first)
   local refusal ---@type holt.Error|nil
   local function attempt(address, _, left)
     local timeout = self.timeout / left -- a silent address leaves time for the next
-    local stream, err = core.connect(urls.address(address, self.port), timeout, self.is_in_cluster)
-    local line
-    if stream then
-      line, err = self:open(stream, address, database, first)
-      refusal = refusal or not errors.is_transient(err, "connection_reset", "end_of_stream") and err or nil
+    local line, err
+    local names = lists.joined(self.tls_names) -- Other connections reorder the list meanwhile.
+    for i = 1, math.max(1, #names) do
+      local stream, problem = core.connect(urls.address(address, self.port), timeout, self.is_in_cluster)
+      if not stream then
+        return nil, not self.is_closed and problem or nil
+      end
+      line, err = self:open(stream, address, database, first, names[i])
+      if line and i > 1 then
+        lists.remove(self.tls_names, names[i])
+        table.insert(self.tls_names, 1, names[i])
+      end
+      if not errors.has_code(err, "wrong_name") then
+        break
+      end
     end
+    refusal = refusal or not errors.is_transient(err, "connection_reset", "end_of_stream") and err or nil
     return line, not self.is_closed and err or nil
   end
   if self.not_before > core.now() then
@@ -391,7 +405,16 @@ function Pool:close()
   end
 end
 
----A pool for another server of the same cluster. It has the same login, TLS name, counters and listeners.
+---Accept a certificate for this name too.
+---@param host? string
+function Pool:accept_name(host)
+  local name = self.tls and host and tls.name_of(host)
+  if name and not lists.find(self.tls_names, name) then
+    table.insert(self.tls_names, name)
+  end
+end
+
+---A pool for another server of the same cluster. It has the same login, configured TLS name, counters and listeners.
 ---@param host string
 ---@param port integer
 ---@return holt.RedisPool
@@ -407,7 +430,8 @@ end
 ---@return holt.RedisPool
 function M.new(server)
   return setmetatable(tables.merged(server, { is_closed = false, lines = {}, shared = {}, spare = {}, dials = {}, settings = {},
-    places = semaphore.new(HELD_MAX), not_before = 0, dialer = dialers.new(server.stats, true) }), Pool)
+    places = semaphore.new(HELD_MAX), not_before = 0, tls_names = { server.tls and server.tls.name },
+    dialer = dialers.new(server.stats, true) }), Pool)
 end
 
 return M

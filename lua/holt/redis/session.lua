@@ -14,6 +14,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lines = require("holt.redis.line")
+local lists = require("holt.util.lists")
 local pieces = require("holt.script.pieces")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
@@ -30,6 +31,7 @@ local SWEEP_MIN = 64 -- sessions
 ---@field is_live? fun(): boolean nil: the main thread.
 ---@field line? holt.RedisLine
 ---@field pool? holt.RedisPool In a Redis Cluster, that of the server of its transaction.
+---@field preface? string[] In a Redis Cluster, the ASKING that its transaction sends before each command up to MULTI.
 ---@field database? integer Of its SELECT.
 ---@field queued_database? integer Of a SELECT that waits for EXEC.
 ---@field watch? "held"|"lost"
@@ -253,6 +255,9 @@ function Sessions:transact(session, name, words, deadline)
   if session.state == "watching" then -- Within MULTI no command waits.
     deadline = deadline + blocking.wait_of(name, words)
   end
+  if session.preface and session.state ~= "queuing" then -- The server keeps it in force from MULTI to EXEC.
+    session.line:ask(session.preface, deadline)
+  end
   local unanswered <close> = defer(abandon, session.line)
   local reply, err = session.line:call(words, deadline)
   unanswered:dismiss()
@@ -473,6 +478,22 @@ function Sessions:call(words)
     return nil, err
   end
   return lines.reply_of(line:ask(words, deadline))
+end
+
+---As `call`, but an EXEC fails if one of its commands has failed.
+---@param words string[]
+---@return any reply
+---@return holt.Error? err
+function Sessions:run(words)
+  local reply, err = self:call(words)
+  local failure = type(reply) == "table" and words[1]:upper() == "EXEC" and lists.first(reply, errors.is)
+  if not failure then
+    return reply, err
+  end
+  local text = "%s; that was command %d of %d in a transaction. Redis undoes nothing, so the other commands have run: see err.replies"
+  local message = text:format(failure.message, lists.find(reply, failure), #reply)
+  -- The command's own code may be transient, and would invite a retry of all commands.
+  return errors.fail("remote_error", message, { cause = failure.cause, replies = reply, may_have_run = true })
 end
 
 ---@param pool holt.RedisPool

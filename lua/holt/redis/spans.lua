@@ -23,7 +23,7 @@ end
 function M.call(sessions, pool, words)
   local span <close> = trace.begin(trace.current(), describe, sessions, pool, words[1])
   span:end_at_exit()
-  local reply, err = sessions:call(words)
+  local reply, err = sessions:run(words)
   local prefix = err and type(err.cause) == "string" and err.cause:match("^%u+%f[^%w_]")
   if prefix then -- The rest of the server's message may quote the arguments.
     span:set("db.response.status_code", prefix)

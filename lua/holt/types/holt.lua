@@ -309,6 +309,7 @@ holt.log = log
 ---@field is_misfit? boolean With `schema`: the message is well formed, but a value does not fit the type of its field.
 ---@field may_have_run? boolean From `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run.
 ---From `log:emit`: the entry is written, or may yet be.
+---@field replies? any[] From an EXEC of `redis:call` with a failed command: each command's reply or error.
 ---@field remote? { code: string, message: string } With `remote_error`: the error that the other handler raised, if it has a code.
 ---@field status? integer From the HTTP client: the status of a redirect that it refuses, or of a failed WebSocket handshake.
 ---@field location? string From `holt.http.request`: the URL of a redirect that it refuses.

@@ -8,7 +8,8 @@ local holt = {}
 local Node = {}
 
 ---@class holt.RedisOptions
----@field url? string `redis://user:password@host:port/database`, or `rediss://` for TLS. The other options win over its parts.
+---@field url? string|string[] `redis://user:password@host:port/database`, or `rediss://` for TLS. The other options win over its parts.
+---With `cluster`, a list names several servers to start from.
 ---@field host? string Name or address of the server. Default "127.0.0.1".
 ---@field port? integer Port of the server. Default 6379.
 ---@field user? string A user of the server's access list. Default: the user `default`.
@@ -40,6 +41,7 @@ function holt.redis(url, options) end
 local Redis = {}
 
 ---Run a command and wait for its reply: `redis:call("SET", "key", 1)`. WATCH and MULTI belong to the calling task.
+---An EXEC with a failed command gives `remote_error`, although its other commands have run: `err.replies` has all replies.
 ---@param ... string|number
 ---@return any reply The reply; null is nil, or `holt.null` within lists.
 ---@return holt.Error? err unknown, connection_refused, connection_reset, timeout, permission, again, busy, remote_error, closed

@@ -24,31 +24,35 @@ local function after_count(at)
   end
 end
 
+---The position of the first key.
+---@param words string[]
 ---@param keyword string The keys follow it.
 ---@param first integer The position of the first option.
 ---@param widths table<string, integer> The words of options whose values may equal the keyword.
----@return holt.RedisKeyReader
-local function after_keyword(keyword, first, widths)
-  return function(words)
-    local at = first
-    while words[at] and words[at]:upper() ~= keyword do
-      at = at + (widths[words[at]:upper()] or 1)
-    end
-    return words[at + 1]
+---@return integer
+local function after_keyword(words, keyword, first, widths)
+  local at = first
+  while words[at] and words[at]:upper() ~= keyword do
+    at = at + (widths[words[at]:upper()] or 1)
   end
+  return at + 1
 end
 
-local migrated_key = after_keyword("KEYS", 7, { AUTH = 2, AUTH2 = 3 })
+---@param words string[] An XREAD or XREADGROUP.
+---@return integer position
+function M.first_stream_at(words)
+  return after_keyword(words, "STREAMS", 2, { GROUP = 3 })
+end
 
 define([[ACL ASKING AUTH BGREWRITEAOF BGSAVE CLIENT CLUSTER COMMAND CONFIG DBSIZE DEBUG DISCARD ECHO EXEC FAILOVER FLUSHALL FLUSHDB
   FUNCTION HELLO INFO KEYS LASTSAVE LATENCY LOLWUT MODULE MONITOR MULTI PFSELFTEST PING PSUBSCRIBE PSYNC PUBLISH PUBSUB PUNSUBSCRIBE QUIT
   RANDOMKEY READONLY READWRITE REPLCONF REPLICAOF RESET ROLE SAVE SCAN SCRIPT SELECT SHUTDOWN SLAVEOF SLOWLOG SSUBSCRIBE SUBSCRIBE
-  SUNSUBSCRIBE SWAPDB SYNC TIME UNSUBSCRIBE UNWATCH WAIT WAITAOF]], function() return nil end)
+  SUNSUBSCRIBE SWAPDB SYNC TIME TRIMSLOTS UNSUBSCRIBE UNWATCH WAIT WAITAOF]], function() return nil end)
 define("BITOP MEMORY OBJECT PFDEBUG XGROUP XINFO", function(words) return words[3] end)
 define("LMPOP MSETEX SINTERCARD ZDIFF ZINTER ZINTERCARD ZMPOP ZUNION", after_count(2))
 define("BLMPOP BZMPOP EVAL EVAL_RO EVALSHA EVALSHA_RO FCALL FCALL_RO", after_count(3))
-define("XREAD XREADGROUP", after_keyword("STREAMS", 2, { GROUP = 3 }))
-define("MIGRATE", function(words) return words[4] ~= "" and words[4] or migrated_key(words) end)
+define("XREAD XREADGROUP", function(words) return words[M.first_stream_at(words)] end)
+define("MIGRATE", function(words) return words[4] ~= "" and words[4] or words[after_keyword(words, "KEYS", 7, { AUTH = 2, AUTH2 = 3 })] end)
 
 local READS = {} ---@type table<string, true>
 for name in ([[BITCOUNT BITFIELD_RO BITPOS DUMP EVAL_RO EVALSHA_RO EXISTS EXPIRETIME FCALL_RO GEODIST GEOHASH GEOPOS GEORADIUS_RO

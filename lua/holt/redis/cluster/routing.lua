@@ -9,6 +9,7 @@ local blocking = require("holt.redis.blocking")
 local codes = require("holt.redis.codes")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local keys = require("holt.redis.cluster.keys")
 local lines = require("holt.redis.line")
 local lists = require("holt.util.lists")
 local slots = require("holt.redis.cluster.slots")
@@ -60,7 +61,9 @@ function M.judge(servers, pool, err, name)
   if SCRIPTS[name] and not REFUSALS_OF_SCRIPTS[text] then
     return "final"
   end
-  return (is_down or text:find("^TRYAGAIN ")) and "refused" or "final"
+  -- A migration removes the stream under a blocked XREADGROUP. The next attempt is redirected, or finds that the stream is deleted.
+  local is_moving = text:find("^TRYAGAIN ") or text:find("^UNBLOCKED the stream key no longer exists")
+  return (is_down or is_moving) and "refused" or "final"
 end
 
 ---@param err holt.Error Of a command that has not run.
@@ -130,6 +133,24 @@ local function close_when_replaced(servers, line)
   line:close("connection_reset", "another server has taken its place")
 end
 
+---Replace each `$` of an XREAD by the id of its stream's last entry. At the next server, `$` would skip the entries that came meanwhile.
+---@param servers holt.RedisServers
+---@param words string[] They are changed.
+---@return holt.Error|nil err
+local function pin_stream_ids(servers, words)
+  local first = keys.first_stream_at(words)
+  local count = (#words - first + 1) // 2
+  for at = first, first + count - 1 do
+    if words[at + count] == "$" then
+      local entries, err = M.call(servers, slots.of(words[at]), "XREVRANGE", { "XREVRANGE", words[at], "+", "-", "COUNT", "1" })
+      if err then
+        return err
+      end
+      words[at + count] = entries and entries[1] and entries[1][1] or "0-0"
+    end
+  end
+end
+
 ---Run a command outside of a transaction.
 ---@param servers holt.RedisServers
 ---@param slot? integer
@@ -140,6 +161,10 @@ end
 ---@return holt.RedisLine? line The connection of the last attempt.
 function M.call(servers, slot, name, words)
   local wait = blocking.wait_of(name, words)
+  local problem = name == "XREAD" and wait > 0 and pin_stream_ids(servers, words)
+  if problem then
+    return nil, problem
+  end
   local used
   local reply, err = M.retry(servers, { slot = slot, name = name, wait = wait }, function(line, deadline, first)
     if wait > 0 then

@@ -3,9 +3,11 @@
 -- - A server names another owner: that slot changes at once, and all slots are reloaded in the background.
 -- - A connection fails: its server is suspect, and gets no command until it answers again. Callers wait, and the slots are reloaded from
 --   the known servers in turn, since a dead server sends no MOVED.
+-- - A server's slots share no node id with the known ones: its address has passed to another cluster, so it is suspect too.
 -- @module holt.redis.cluster.servers
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local dialers = require("holt.connector.dialer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local slots = require("holt.redis.cluster.slots")
@@ -18,7 +20,10 @@ local CONNECT_WAIT = 0.25 -- Seconds that a caller waits for a connection before
 local RELOAD_PAUSE = 0.1 -- Seconds between two reloads, however many commands ask for one.
 
 ---@class holt.RedisServers: holt.RedisPool
----@field private seed holt.RedisPool The configured server. It stays known, since its name may lead to another server later.
+---@field private seed holt.RedisPool The first configured server, and the model of all other pools.
+---@field private seeds holt.RedisPool[] All configured servers. They stay known, since a name may lead to another server later.
+---@field private ids table<string, true> The node ids of the known servers.
+---@field private strangers table<holt.RedisPool, holt.Error> The suspects that belong to another cluster.
 ---@field private pools table<string, holt.RedisPool> By address. Weak: a server that has left is forgotten after its last connection.
 ---@field private known holt.RedisPool[]
 ---@field private primaries holt.RedisPool[]
@@ -38,8 +43,16 @@ Servers.__index = Servers
 ---@return holt.RedisPool
 function Servers:at(endpoint)
   local address = urls.address(endpoint.host, endpoint.port)
-  local pool = self.pools[address] or self.seed:sibling(endpoint.host, endpoint.port)
-  self.pools[address] = pool
+  local pool = self.pools[address]
+  if not pool then
+    pool = self.seed:sibling(endpoint.host, endpoint.port)
+    pool:accept_name(endpoint.host)
+    for i = 2, #self.seeds do -- A seed may announce only its address, and have a certificate for its name.
+      pool:accept_name(self.seeds[i].host)
+    end
+    self.pools[address] = pool
+  end
+  pool:accept_name(endpoint.hostname)
   return pool
 end
 
@@ -48,8 +61,8 @@ end
 function Servers:adopt(ranges)
   local owners = {}
   local primaries = {}
-  local known = { self.seed }
-  local is_known = { [self.seed] = true }
+  local known = lists.joined(self.seeds)
+  local is_known = lists.set(known)
   for _, range in ipairs(ranges) do
     local primary = range.primary and self:at(range.primary)
     if primary and not lists.find(primaries, primary) then
@@ -72,6 +85,47 @@ function Servers:adopt(ranges)
   self.is_loaded = true
 end
 
+---@param ranges holt.RedisSlotRange[]
+---@return table<string, true>
+local function ids_of(ranges)
+  local ids = {}
+  for _, range in ipairs(ranges) do
+    for _, endpoint in ipairs(range.servers) do
+      if endpoint.id then
+        ids[endpoint.id] = true
+      end
+    end
+  end
+  return ids
+end
+
+---Take in a server's reply to CLUSTER SLOTS.
+---@param pool holt.RedisPool
+---@param reply any
+function Servers:learn(pool, reply)
+  local ranges = slots.parse_ranges(reply, pool.host)
+  local ids = ids_of(ranges or {})
+  local is_ours = not next(ids) or not next(self.ids) or lists.any(lists.keys(ids), function(id) return self.ids[id] end)
+  if not is_ours then
+    if not self.strangers[pool] then
+      local text = "%s belongs to another Redis Cluster than the one this client knows, and gets no command; "
+        .. "if the cluster was replaced on purpose, create a new client or restart the node"
+      self.strangers[pool] = errors.new("unreachable", text:format(pool.label))
+      pool.dialer:tell("error", self.strangers[pool])
+    end
+    self.suspects[pool] = true
+    return
+  end
+  -- A server that was cut off may not know yet that it has been replaced, and one that was reset knows no slots.
+  local is_credible = ranges and ranges[1] and not self.suspects[pool]
+  if ranges and (is_credible or not self.is_loaded) then
+    self:adopt(ranges)
+    self.ids = ids
+  end
+  self.suspects[pool] = nil
+  self.strangers[pool] = nil
+end
+
 ---@private
 ---@param pool holt.RedisPool
 function Servers:load_from(pool)
@@ -86,13 +140,7 @@ function Servers:load_from(pool)
   if err and line.state == "over" then
     return
   end
-  -- A server that was cut off may not know yet that it has been replaced, and one that was reset knows no slots.
-  local ranges = slots.parse_ranges(reply, pool.host)
-  local is_credible = ranges and ranges[1] and not self.suspects[pool]
-  if ranges and (is_credible or not self.is_loaded) then
-    self:adopt(ranges)
-  end
-  self.suspects[pool] = nil
+  self:learn(pool, reply)
   if self.is_loaded then
     self.answered:wake_all()
   else
@@ -195,6 +243,7 @@ function Servers:reach(slot, deadline, target)
       target = nil
     end
     if core.now() >= deadline then
+      err = err or self.strangers[pool]
       return nil, err or errors.new("timeout", ("%s: no answer within %g s; the command was not sent"):format(pool.label, self.timeout))
     end
   end
@@ -211,11 +260,18 @@ function Servers.give_back(_, line)
 end
 
 function Servers:authenticate(words, deadline)
-  local reply, err = self:any():authenticate(words, deadline)
-  if reply then
-    self:remember("AUTH", words)
+  while true do
+    local pool = self:any()
+    local limit = math.min(deadline, core.now() + CONNECT_WAIT)
+    local reply, err = pool:authenticate(words, limit)
+    if reply then
+      self:remember("AUTH", words)
+      return reply
+    elseif dialers.is_refusal(err) or core.now() < limit or core.now() >= deadline then
+      return nil, err
+    end
+    self:suspect(pool)
   end
-  return reply, err
 end
 
 function Servers:remembers(name, words)
@@ -257,9 +313,10 @@ function Servers:close()
 end
 
 ---@param seed holt.RedisPool
+---@param others holt.RedisEndpoint[] Further configured servers.
 ---@return holt.RedisServers
-function M.new(seed)
-  return setmetatable({
+function M.new(seed, others)
+  local self = setmetatable({
     host = seed.host,
     port = seed.port,
     label = seed.label,
@@ -268,7 +325,9 @@ function M.new(seed)
     is_closed = false,
     seed = seed,
     pools = setmetatable({ [urls.address(seed.host, seed.port)] = seed }, { __mode = "v" }),
-    known = { seed },
+    seeds = { seed },
+    ids = {},
+    strangers = setmetatable({}, { __mode = "k" }),
     primaries = {},
     owners = {},
     is_loaded = false,
@@ -278,6 +337,11 @@ function M.new(seed)
     turn = 0,
     answered = wait_queue.new(),
   }, Servers)
+  for _, endpoint in ipairs(others) do
+    table.insert(self.seeds, self:at(endpoint))
+  end
+  self.known = self.seeds
+  return self
 end
 
 return M

@@ -1,7 +1,8 @@
 --- The sessions of a client of a Redis Cluster. They add to holt.redis.session the choice of a server.
 --
 -- - The first key of a transaction chooses its slot. Until then MULTI, and the commands without a key, are held back.
--- - A command within MULTI is redirected, or has another slot: the session is `broken`, so no command runs outside of the transaction.
+--   Nothing has run by then, so the transaction follows a redirection of that key.
+-- - A later command within MULTI is redirected, or has another slot: the session is `broken`, so none runs outside of the transaction.
 -- @module holt.redis.cluster.session
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -11,17 +12,13 @@ local lists = require("holt.util.lists")
 local pieces = require("holt.script.pieces")
 local routing = require("holt.redis.cluster.routing")
 local sessions = require("holt.redis.session")
+local shards = require("holt.redis.cluster.shards")
 local slots = require("holt.redis.cluster.slots")
 
 local M = {}
 
 local ONE_SERVER = "would cover only one of its servers; use a client without the option 'cluster' for each"
 local UNSUPPORTED = {
-  KEYS = ONE_SERVER,
-  SCAN = ONE_SERVER,
-  DBSIZE = ONE_SERVER,
-  FLUSHALL = ONE_SERVER,
-  FLUSHDB = ONE_SERVER,
   READONLY = "would allow stale reads; the client sends all keys to primaries",
   ASKING = "is sent by the client itself",
 }
@@ -31,7 +28,10 @@ local OF_TRANSACTIONS = lists.set({ "WATCH", "MULTI", "UNWATCH" })
 ---@field slot? integer Of its transaction.
 ---@field held? string[][] The commands of its MULTI that were not sent yet.
 ---@field failure? holt.Error Why it is broken, unless its connection has ended.
----@field wrote_on? holt.RedisLine The connection of its last write.
+---@field moved_keys? table<string, true> If its WATCH has followed ASK: the keys that are known to have left the slot's owner.
+---@field wrote_on? table<holt.RedisPool, holt.RedisLine> The connection of its last write to each server.
+---@field must_cover? table<holt.RedisPool, true> The servers of its latest writes. WAIT fails if the connection to one is gone.
+---@field is_round_over? boolean It has sent WAIT, or ended a request or job. Its next write begins `must_cover` anew.
 
 ---@class holt.RedisClusterSessions: holt.RedisSessions
 ---@field protected pool holt.RedisServers
@@ -63,19 +63,34 @@ function Sessions:abort(session, err)
   session.failure = not err.may_have_run and err or nil
 end
 
----Run the WATCH or MULTI that begins a transaction, at the owner of the slot.
+---Begin a transaction at the server that has its first key.
 ---@private
 ---@param session holt.RedisClusterSession
 ---@param slot? integer
----@param words string[]
+---@param attempt fun(deadline: number): any, holt.Error? It sends the first commands, and runs again after a redirection.
 ---@return any reply
 ---@return holt.Error? err
-function Sessions:start(session, slot, words)
+function Sessions:start(session, slot, attempt)
   session.slot = slot
   session.failure = nil
-  return routing.retry(self.pool, { slot = slot }, function(line, deadline)
+  session.moved_keys = nil
+  return routing.retry(self.pool, { slot = slot }, function(line, deadline, first)
     session.pool = line.pool
-    return self:enter(session, words[1]:upper(), words, deadline)
+    session.preface = first
+    return attempt(deadline)
+  end)
+end
+
+---@private
+---@param session holt.RedisClusterSession
+---@param slot? integer
+---@param words string[] The first WATCH of a transaction.
+---@return any reply
+---@return holt.Error? err
+function Sessions:watch(session, slot, words)
+  return self:start(session, slot, function(deadline)
+    session.moved_keys = session.preface and lists.set(table.move(words, 2, #words, 1, {}))
+    return self:enter(session, "WATCH", words, deadline)
   end)
 end
 
@@ -83,32 +98,56 @@ end
 ---@private
 ---@param session holt.RedisClusterSession
 ---@param slot? integer
+---@return any reply That of the last command. Nil if the transaction is discarded.
 function Sessions:release(session, slot)
   local held = assert(session.held)
-  local err ---@type holt.Error?
+  local watch = session.watch
+  local reply, err ---@type any, holt.Error?
   local unfinished <close> = defer(function()
     self:abort(session, err or errors.new("connection_reset", self.pool.label .. ": a cancel has discarded the transaction"))
   end)
   session.held = nil
   session.state = "plain"
-  err = select(2, self:start(session, slot, held[1]))
-  for i = 2, #held do
-    err = err or select(2, self:route(session, held[i][1]:upper(), held[i], core.now() + self.pool.timeout))
-  end
+  reply, err = self:start(session, slot, function(deadline)
+    self:finish(session, false) -- The server of an earlier attempt has an open MULTI.
+    session.watch = watch
+    local last, problem = self:enter(session, "MULTI", held[1], deadline)
+    for i = 2, #held do
+      if not problem then
+        last, problem = self:route(session, held[i][1]:upper(), held[i], core.now() + self.pool.timeout)
+      end
+    end
+    return last, problem
+  end)
   if not err then
     unfinished:dismiss()
+  end
+  return reply
+end
+
+---Why a key cannot join the task's transaction. The server compares the keys within MULTI, but not with those of WATCH.
+---@param session holt.RedisClusterSession
+---@param key string
+---@param label string
+---@return holt.Error|nil
+local function misfit_of(session, key, label)
+  if slots.of(key) ~= session.slot then
+    local text = "%s: the keys of a transaction must have one slot; give them the same hash tag, as in {user1}:name and {user1}:age"
+    return errors.new("remote_error", text:format(label), { cause = "CROSSSLOT Keys in request don't hash to the same slot" })
+  elseif session.moved_keys and not session.moved_keys[key] then -- The importing server would take it for a new key.
+    return errors.new("again", label .. ": the slot is moving, perhaps without this key; the transaction was not run: begin it again")
   end
 end
 
 ---Run a command that belongs to the task's transaction.
 ---@private
 ---@param session holt.RedisClusterSession
----@param slot? integer
+---@param key? string
 ---@param name string
 ---@param words string[]
 ---@return any reply
 ---@return holt.Error? err
-function Sessions:continue(session, slot, name, words)
+function Sessions:continue(session, key, name, words)
   local is_held = session.state == "queuing" and not session.line
   if is_held and name == "DISCARD" then
     self:finish(session, false)
@@ -116,25 +155,31 @@ function Sessions:continue(session, slot, name, words)
   elseif is_held and name == "MULTI" then
     local cause = "ERR MULTI calls can not be nested" -- The words of the server.
     return errors.fail("remote_error", ("%s: %s"):format(self.pool.label, cause), { cause = cause })
-  elseif is_held and (slot or name == "EXEC" or self.pool.is_closed) then
-    self:release(session, slot)
+  elseif is_held and key then
+    table.insert(session.held, words)
+    local reply = self:release(session, slots.of(key))
+    if reply then
+      return reply
+    end
+  elseif is_held and (name == "EXEC" or self.pool.is_closed) then
+    self:release(session)
   elseif is_held and name ~= "RESET" then
     table.insert(session.held, words)
     return "QUEUED"
   end
   local line = session.line
-  if line and slot and slot ~= session.slot then -- The server would not compare the slots of WATCH with those of MULTI.
-    local cause = "CROSSSLOT Keys in request don't hash to the same slot"
-    local text = "%s: the keys of a transaction must have one slot; give them the same hash tag, as in {user1}:name and {user1}:age"
-    local err = errors.new("remote_error", text:format(self.pool.label), { cause = cause })
+  local misfit = line and key and misfit_of(session, key, self.pool.label)
+  if misfit then
     if session.state == "queuing" then
-      self:abort(session, err)
+      self:abort(session, misfit)
     end
-    return nil, err
+    return nil, misfit
   end
   local reply, err = self:route(session, name, words, core.now() + self.pool.timeout)
   if not err then
-    session.wrote_on = session.executed_on or session.wrote_on
+    if session.executed_on then
+      self:note_write(session.executed_on)
+    end
     return reply
   end
   local verdict = line and routing.judge(self.pool, line.pool, err)
@@ -147,42 +192,65 @@ function Sessions:continue(session, slot, name, words)
   return nil, err
 end
 
---- Other commands ------------------------------------------------------------------------------------------------------
+--- WAIT ----------------------------------------------------------------------------------------------------------------
 
 ---@private
----@param words string[] A SCRIPT LOAD.
----@return string|nil sha
----@return holt.Error? err
-function Sessions:load_script(words)
-  local sha, err = routing.call(self.pool, nil, "SCRIPT", words) -- This also loads the slots, and finds a mistake in the script.
-  for _, slot in ipairs(self.pool:slot_of_each()) do
-    if not err then
-      sha, err = routing.call(self.pool, slot, "SCRIPT", words)
-    end
+---@param line holt.RedisLine The running task has written on it. No other connection can count the replicas that have that write.
+function Sessions:note_write(line)
+  local session = self:open() --[[@as holt.RedisClusterSession]]
+  if session.is_round_over or not session.wrote_on then
+    pieces.watch(self)
+    session.wrote_on = session.wrote_on or {}
+    session.must_cover = {}
+    session.is_round_over = false
   end
-  return sha, err
+  session.wrote_on[line.pool] = line
+  session.must_cover[line.pool] = true
+end
+
+function Sessions:end_piece()
+  sessions.Sessions.end_piece(self)
+  local session = self:find() --[[@as holt.RedisClusterSession?]]
+  if session then
+    session.is_round_over = true
+  end
 end
 
 ---@private
----@param line holt.RedisLine That of the task's last write. No other connection can count the replicas that have it.
+---@param session holt.RedisClusterSession
 ---@param words string[]
 ---@return any reply
 ---@return holt.Error? err
-function Sessions:await_replicas(line, words)
-  if line.state == "over" or line.holder then
-    local text = "%s: the connection of this task's last write is gone; send %s directly after the write"
-    return errors.fail(self.pool.is_closed and "closed" or "connection_reset", text:format(line.pool.label, words[1]))
+function Sessions:await_replicas(session, words)
+  local open = {}
+  session.is_round_over = true
+  for pool, line in pairs(session.wrote_on) do
+    if line.state ~= "over" and not line.holder then
+      table.insert(open, line)
+    elseif session.must_cover[pool] then
+      local text = "%s: the connection of this task's last write to this server is gone; send %s directly after the write"
+      return errors.fail(self.pool.is_closed and "closed" or "connection_reset", text:format(pool.label, words[1]))
+    else
+      session.wrote_on[pool] = nil
+    end
   end
-  return line:call(words, core.now() + self.pool.timeout)
+  return shards.await_replicas(open, words, self.pool.timeout)
 end
 
+--- Other commands ------------------------------------------------------------------------------------------------------
+
 ---@param pool holt.RedisPool
----@param name string
+---@param name string With its subcommand.
 ---@param words string[]
+---@param is_queued boolean It stands within MULTI.
 ---@return holt.Error|nil
-local function refusal_of(pool, name, words)
+local function refusal_of(pool, name, words, is_queued)
   local reason = UNSUPPORTED[name]
-  if name == "SELECT" and words[2] ~= "0" then
+  if shards.REFUSED[name] then
+    reason = ONE_SERVER
+  elseif is_queued and shards.BROADCAST[name] and name ~= "SCRIPT LOAD" then -- That one may serve an EVALSHA of the same transaction.
+    reason = "would cover only the server of this transaction; send it outside of MULTI"
+  elseif name == "SELECT" and words[2] ~= "0" then
     reason = "can choose only database 0"
   end
   if reason then
@@ -197,10 +265,7 @@ end
 ---@return holt.Error? err
 function Sessions:call(words)
   local name = words[1]:upper()
-  local refusal = refusal_of(self.pool, name, words)
-  if refusal then
-    return nil, refusal
-  end
+  local full_name = shards.full_name(name, words)
   local key = keys.first(name, words)
   local slot = key and slots.of(key)
   local session = (OF_TRANSACTIONS[name] and self:open() or self:find()) --[[@as holt.RedisClusterSession]]
@@ -208,27 +273,31 @@ function Sessions:call(words)
     sessions.lose(session, session.line.why)
   end
   local state = session and session.state
+  local refusal = refusal_of(self.pool, full_name, words, state == "queuing")
+  if refusal then
+    return nil, refusal
+  end
   local can_start = (state == "plain" or state == "broken") and not self.pool.is_closed
   if name == "WATCH" and can_start then
-    return self:start(session, slot, words)
+    return self:watch(session, slot, words)
   elseif name == "MULTI" and can_start then
     pieces.watch(self)
     session.state = "queuing"
     session.held = { words }
     return "OK"
   elseif state == "queuing" or state == "broken" or (state == "watching" and OF_TRANSACTIONS[name]) then
-    return self:continue(session, slot, name, words)
+    return self:continue(session, key, name, words)
   elseif sessions.WAITS[name] and session and session.wrote_on then
-    return self:await_replicas(session.wrote_on, words)
-  elseif name == "SCRIPT" and (words[2] or ""):upper() == "LOAD" then
-    return self:load_script(words)
+    return self:await_replicas(session, words)
+  elseif shards.BROADCAST[full_name] then
+    local is_replicated = name == "FUNCTION"
+    return shards.broadcast(self.pool, words, is_replicated and function(line) self:note_write(line) end or nil)
   elseif name == "UNWATCH" or (sessions.OF_CONNECTIONS[name] and not OF_TRANSACTIONS[name]) then
     return self:route(session, name, words, core.now() + self.pool.timeout)
   end
   local reply, err, line = routing.call(self.pool, slot, name, words)
   if line and slot and keys.may_write(name) then
-    session = self:open() --[[@as holt.RedisClusterSession]]
-    session.wrote_on = line
+    self:note_write(line)
   end
   return reply, err
 end

@@ -34,6 +34,8 @@ end
 ---@class holt.RedisEndpoint
 ---@field host string
 ---@field port integer
+---@field id? string Its node id.
+---@field hostname? string The name that it announces beside its address.
 
 ---@param value any
 ---@param min integer
@@ -80,6 +82,24 @@ end
 ---@field primary? holt.RedisEndpoint
 ---@field servers holt.RedisEndpoint[] The primary and its replicas.
 
+---@param node any A server in the reply to CLUSTER SLOTS: host, port, node id, and a list of further names and values.
+---@param answering_host string
+---@return holt.RedisEndpoint|nil
+local function parse_node(node, answering_host)
+  local endpoint = type(node) == "table" and endpoint_of(node[1], node[2], answering_host)
+  if not endpoint then
+    return nil
+  end
+  endpoint.id = type(node[3]) == "string" and node[3] or nil
+  local fields = type(node[4]) == "table" and node[4] or {}
+  for at = 1, #fields, 2 do
+    if fields[at] == "hostname" and type(fields[at + 1]) == "string" then
+      endpoint.hostname = fields[at + 1]
+    end
+  end
+  return endpoint
+end
+
 ---Read the reply to CLUSTER SLOTS.
 ---@param reply any
 ---@param answering_host string
@@ -96,7 +116,7 @@ function M.parse_ranges(reply, answering_host)
     end
     local range = { first = row[1], last = row[2], servers = {} }
     for at = 3, #row do
-      local endpoint = type(row[at]) == "table" and endpoint_of(row[at][1], row[at][2], answering_host)
+      local endpoint = parse_node(row[at], answering_host)
       if endpoint then
         table.insert(range.servers, endpoint)
       end
