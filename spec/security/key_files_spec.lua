@@ -109,20 +109,64 @@ describe("a revocation list", function()
     assert_refused_by(office)
   end)
 
-  it("stays in force through a restart while it is empty, and ends with a restart without the file", function()
-    local data = test.folder() .. "/office"
-    local script = SCRIPT .. "assert(node:journal('sales', { codec = 'json' }))"
-    local office = test.start({ name = "office", script = script, flags = { "--keys=" .. office_keys, "--data=" .. data } })
+  -- A node outside a cluster, which stores nothing else.
+  local function start_with_data()
+    local data = test.folder() .. "/data/office"
+    local office = test.start({ name = "office", script = SCRIPT, flags = { "--keys=" .. office_keys, "--data=" .. data } })
     office:wait_for(("io.open(%q) ~= nil"):format(data .. "/revocations.pem"))
     assert.not_matches("PRIVATE", files.read(data .. "/revocations.pem"))
-    replace(list, "")
-    office:restart()
-    office:wait_for("node:status().certificate.file_problem")
-    local stolen = start("stolen", stolen_keys, office)
-    stolen:wait_output("revoked")
+    assert.equal("700\n", assert(holt.process.run({ "stat", "-c", "%a", data })).stdout)
+    return office
+  end
+
+  for _, name in ipairs({ "turns empty", "is removed", "turns into a page of a proxy" }) do
+    it("stays in force through restarts when it " .. name, function()
+      local office = start_with_data()
+      office:stop()
+      ACCIDENTS[name]()
+      for _ = 1, 2 do
+        office:restart()
+        office:wait_for("node:status().certificate.file_problem")
+      end
+      assert_refused_by(office)
+    end)
+  end
+
+  it("stays in force through a restart if only the file of keys had it", function()
+    local whole = files.read(office_keys)
+    replace(office_keys, whole .. files.read(list))
     assert(os.remove(list))
+    local office = start_with_data()
+    office:stop()
+    replace(office_keys, whole)
     office:restart()
-    stolen:wait_links(1)
+    assert_refused_by(office)
+  end)
+
+  it("is not recalled at a start with another authority", function()
+    local office = start_with_data()
+    office:stop()
+    local successor = keys.authority()
+    assert(os.remove(list))
+    replace(office_keys, files.read(successor:issue("office")))
+    office:restart()
+    start("stolen", successor:issue("stolen"), office):wait_links(1)
+    assert.is_nil(office:eval("node:status().certificate.file_problem"))
+  end)
+
+  it("counts in DER, also behind another list, and stops a start if that is cut", function()
+    local function der_of(path)
+      return assert(holt.process.run({ "openssl", "crl", "-in", path, "-outform", "DER" })).stdout
+    end
+    local other = test.folder() .. "/other"
+    assert.equal(0, (test.holt("keys", "init", "--dir=" .. other):wait()))
+    local der = der_of(list)
+    for _, damaged in ipairs({ der:sub(1, 2), der:sub(1, -2), der .. "x" }) do
+      replace(list, damaged)
+      assert.error_matches(function() holt.node({ keys = office_keys }) end, "revoked%.crl: list %d in DER is cut")
+    end
+    replace(list, der_of(other .. "/revoked.crl") .. der)
+    assert_refused_by((start("office", office_keys)))
   end)
 
   it("is named when it is cut at a start", function()
@@ -149,7 +193,7 @@ describe("a revocation list", function()
     for text, words in pairs({
       ["# lists\n\u{FEFF}" .. good] = "line 2 has %-+BEGIN beside other characters",
       [good:gsub(".", "%0\0")] = "line 1 is not UTF%-8 .* iconv",
-      ["0\130\1\9"] = "line 1 is not UTF%-8 .* convert DER",
+      ["0\130\0\1x"] = "part 1 of the PEM text, X509 CRL, is damaged",
     }) do
       replace(list, text)
       assert.error_matches(function() holt.node({ keys = office_keys }) end, "revoked%.crl: " .. words)
@@ -184,9 +228,13 @@ describe("the list of holt keys", function()
     run("revoke", "stolen", "--dir=" .. folder)
     local without_list = files.read(folder .. "/office.keys"):gsub("%-+BEGIN X509 CRL.*", "")
     replace(folder .. "/office.keys", without_list)
-    local office = start("office", folder .. "/office.keys")
+    local data = test.folder() .. "/office"
+    local office = test.start({ name = "office", script = SCRIPT, flags = { "--keys=" .. folder .. "/office.keys", "--data=" .. data } })
+    office:wait_for(("io.open(%q) ~= nil"):format(data .. "/revocations.pem"))
     replace(folder .. "/revoked.crl", older)
     office:wait_for("alerts().key_files")
+    office:restart()
+    office:wait_for("alerts and alerts().key_files")
     start("stolen", stolen_keys, office):wait_output("revoked")
   end)
 

@@ -50,11 +50,7 @@ local function read_list(path)
     local advice = paths.owner_advice(number)
     return errors.fail("io", "cannot read the list of revoked certificates: " .. table.concat({ problem, advice }, "; "))
   end
-  local list, err = pem.decode(bytes, list_path(path))
-  if err and err.code == "codec" then
-    return errors.fail(err.code, err.message .. "; convert DER with: openssl crl -inform DER -in FILE")
-  end
-  return list, err
+  return pem.decode_lists(bytes, list_path(path))
 end
 
 ---The text of a file or folder of keys, with the revocation list.
@@ -203,32 +199,27 @@ function M.http_keys_problem(node, path, text)
   end
 end
 
----@param path string
----@return "missing"|"empty"|"other"|"list" content What the file of revocations holds.
-local function content_of_list(path)
-  local bytes = not core.is_simulated and paths.read(list_path(path))
-  if not bytes then
-    return "missing"
-  end
-  local text = pem.decode(bytes, path)
-  if text and revocations.has_list(text) then
-    return "list"
-  elseif text and not text:find("%S") then
-    return "empty"
-  end
-  return "other"
-end
-
+---Warn if the file of revocations exists, and has no list.
 ---@param path string
 local function warn_of_list(path)
-  local content = content_of_list(path)
-  if content == "other" then
-    core.log("warn", ("%s is no revocation list in PEM format, so it revokes nothing; copy the certificate authority's list there")
+  local text = not core.is_simulated and paths.exists(list_path(path)) and read_list(path)
+  if not text or revocations.has_list(text) then
+    return
+  elseif text:find("%S") then
+    core.log("warn", ("%s is no revocation list in PEM or DER, so it revokes nothing; copy the certificate authority's list there")
       :format(list_path(path)))
-  elseif content == "empty" then
+  else
     core.log("warn", ("%s is empty, so it adds no revocations; if a node was ever revoked, copy the certificate authority's list there")
       :format(list_path(path)))
   end
+end
+
+---@param issuer string
+---@param path string
+---@return string problem
+local function list_is_gone(issuer, path)
+  return ("the revocation list of '%s' is gone from %s or from the keys, or an older one is in its place; it stays in force, "
+    .. "but copy it there again. A revoked node needs a new certificate"):format(issuer, list_path(path))
 end
 
 ---@param path string
@@ -256,8 +247,7 @@ local function take(node, path, found)
   node.own_rules = rules_of(node, keys)
   core.log("info", ("%s: new keys are in use, from %s"):format(node.name, path))
   if issuer then
-    return ("the revocation list of '%s' is gone from %s or from the keys, or an older one is in its place; it stays in force "
-      .. "for now, but copy it there again"):format(issuer, list_path(path))
+    return list_is_gone(issuer, path)
   end
   warn_of_list(path)
 end
@@ -297,62 +287,76 @@ local function refresh(node, path)
   end
 end
 
----Keep the lists in force for a start at which the file of revocations is empty. A failure is tried again at the next look.
----@param node holt.Node
----@param path string
 ---@param directory string
-local function save_lists(node, path, directory)
+---@param text string
+---@return true|nil ok
+---@return holt.Error? err
+local function write_lists(directory, text)
+  if not paths.exists(directory) then -- A node outside a cluster has not made it.
+    local folder, err = core.keys_folder(directory)
+    if not folder then
+      return nil, err
+    end
+    folder:close()
+  end
+  return require("holt.file").write(directory .. "/" .. SAVED_LISTS, text)
+end
+
+---Save the lists in force for the next start. A failure is tried again at the next look.
+---@param node holt.Node
+---@param directory string
+local function save_lists(node, directory)
   local files = files_of[node]
   local keys = files.in_force
-  if keys == files.saved or content_of_list(path) ~= "list" then
+  if keys == files.saved or not revocations.has_list(keys) then
     return
   end
-  local text, target = revocations.public_part(keys), directory .. "/" .. SAVED_LISTS
-  if paths.read(target) == text or require("holt.file").write(target, text) then
+  local text = revocations.public_part(keys)
+  local is_saved, err = paths.read(directory .. "/" .. SAVED_LISTS) == text, nil
+  if not is_saved then
+    is_saved, err = write_lists(directory, text)
+  end
+  if is_saved then
     files.saved = keys
+  elseif log_limit.is_due(files, "save", DAY) then
+    core.log("warn", ("%s: cannot save the revocation lists, so a restart depends on revoked.crl: %s"):format(node.name, err))
   end
 end
 
----At a start: a file of revocations without a list leaves the lists of the last run in force. Without that file they end.
----@param node holt.Node
----@param path string
----@param directory? string
-local function recall_lists(node, path, directory)
-  local files, content = files_of[node], content_of_list(path)
+---The keys with which a node starts. The lists of its last run stay in force, unless the files replace them.
+---@param text string The keys in its files.
+---@param directory? string|false Its data directory.
+---@return string keys
+---@return string|nil issuer The authority of a list that had to be added.
+function M.with_saved_lists(text, directory)
   local saved = directory and not core.is_simulated and paths.read(directory .. "/" .. SAVED_LISTS)
-  if not saved or content == "list" then
-    return warn_of_list(path)
-  elseif content == "missing" then
-    os.remove(directory .. "/" .. SAVED_LISTS)
-    return
-  end
-  local found = files.in_force
-  files.in_force = found .. "\n" .. saved
-  files.problem = take(node, path, found)
-  if files.problem then
-    core.log("warn", ("%s: %s"):format(node.name, files.problem))
-  end
+  return revocations.retain(saved or "", text)
 end
 
 ---Look after the keys until the task is canceled: take changed ones, warn of a certificate that ends.
 ---@param node holt.Node
 ---@param path string
----@param text string What the node began with.
+---@param text string The keys in the files when the node began.
 ---@param directory? string Its data directory.
 ---@return holt.Task
 function M.watch(node, path, text, directory)
   if not files_of[node] then
-    files_of[node] = { in_force = text, found = text }
+    local keys, issuer = M.with_saved_lists(text, directory)
+    files_of[node] = { in_force = keys, found = text, problem = issuer and list_is_gone(issuer, path) }
     node.own_rules = rules_of(node, text)
     warn_of_mode(path)
-    recall_lists(node, path, directory)
+    if issuer then
+      core.log("warn", ("%s: %s"):format(node.name, files_of[node].problem))
+    else
+      warn_of_list(path)
+    end
   end
   return core.go(function()
     local told = { is_invalid = false }
     while true do
       tell_of_dates(node, told)
-      if directory then
-        save_lists(node, path, directory)
+      if directory and not core.is_simulated then
+        save_lists(node, directory)
       end
       core.doze(M.interval, math.huge)
       refresh(node, path)

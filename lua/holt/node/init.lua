@@ -298,7 +298,8 @@ function M.new(given)
     if not text then
       error("holt.node: " .. unreadable.message, 2)
     end
-    given_to_core.keys_text, node[fields.KEYS] = text, text
+    given_to_core.keys_text = tls.with_saved_lists(text, settings.data)
+    node[fields.KEYS] = text
   end
   if type(settings.transport) == "table" then
     given_to_core.transport_box = transport.new(settings.transport)

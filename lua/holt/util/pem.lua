@@ -1,6 +1,7 @@
 --- Refuses the files of PEM in which OpenSSL would miss a block. It takes a BEGIN line that has other bytes on it for a comment, and
 -- libpq ignores a revocation list that it cannot parse. Either would let a revoked certificate pass without a word.
 -- @module holt.util.pem
+local core = require("holt.core")
 local errors = require("holt.errors")
 local texts = require("holt.util.text")
 
@@ -51,6 +52,32 @@ function M.decode(bytes, path)
     return errors.fail("invalid", ("%s: line %d %s"):format(path, number, problem))
   end
   return text
+end
+
+-- A sequence of DER begins with the byte 0x30, and one that says how many bytes its length has. No text in UTF-8 begins so.
+local DER_HEAD = "^\x30([\x81-\x84])"
+
+---As `decode`, for a file of revocation lists. It may also be in DER, and is then converted. `core.keys_read` checks the contents.
+---@param bytes string
+---@param path string For the message.
+---@return string|nil text
+---@return holt.Error? err corrupt: the DER is cut; or as for `decode`
+function M.decode_lists(bytes, path)
+  if not bytes:find(DER_HEAD) then
+    return M.decode(bytes, path)
+  end
+  local blocks, at = {}, 1
+  while at <= #bytes do
+    local width = bytes:match(DER_HEAD, at)
+    local is_whole, _, behind = pcall(string.unpack, (">xxs%d"):format(width and width:byte() - 0x80 or 1), bytes, at)
+    if not (width and is_whole) then
+      return errors.fail("corrupt", ("%s: list %d in DER is cut or garbled; copy the list there again"):format(path, #blocks + 1))
+    end
+    local lines = core.to_base64(bytes:sub(at, behind - 1)):gsub(("."):rep(64), "%0\n"):gsub("\n$", "")
+    blocks[#blocks + 1] = ("-----BEGIN X509 CRL-----\n%s\n-----END X509 CRL-----\n"):format(lines)
+    at = behind
+  end
+  return table.concat(blocks)
 end
 
 -- The bytes that have passed, by path. An HTTP client names its bundle of authorities in each request.

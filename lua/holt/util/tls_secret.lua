@@ -36,7 +36,8 @@ local function read_file(folder, file)
     local advice = paths.owner_advice(number) or "a folder of keys has tls.crt, tls.key and ca.crt"
     return errors.fail(code, ("cannot read the keys: %s; %s"):format(why, advice))
   end
-  local text, err = pem.decode(bytes, path)
+  local decode = file.label == "CRL" and pem.decode_lists or pem.decode
+  local text, err = decode(bytes, path)
   if not text then
     return nil, err
   elseif file.is_optional and not text:find("%S") then

@@ -168,7 +168,7 @@ return {
     local text, why = paths.read(word)
     local is_file = ENDINGS[word:match("%.(%l+)$")]
     if text and (is_file or text:find("-----BEGIN ", 1, true)) then
-      return show_file(word, transfer.must(pem.decode(text, word)), values)
+      return show_file(word, transfer.must(pem.decode_lists(text, word)), values)
     elseif is_file then
       transfer.fail("%s", why)
     end
