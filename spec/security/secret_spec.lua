@@ -60,6 +60,41 @@ describe("a shared secret", function()
     assert.equal("", b:output())
   end)
 
+  -- The error of a script that makes a node with these options, or "" if it starts.
+  local function refusal(options, env, ...)
+    local script = nodes.write("start.lua", ("require('holt').node { %s }:close()"):format(options))
+    local program = nodes.holt({ "run", script, env = env, ... })
+    return program:wait() == 0 and "" or program:output("stderr"):match("raised an error: .*")
+  end
+
+  it("keeps a node with `insecure` from starting if it is empty, and the node has no other", function()
+    local empty = { HOLT_SECRET = "" }
+    assert.matches("HOLT_SECRET is empty", refusal("", empty, "--insecure"))
+    assert.matches("option 'secret' is empty", refusal("secret = '', insecure = true"))
+    assert.matches("option 'cluster.secret' is empty", refusal("cluster = { members = 1, secret = '' }, insecure = true"))
+    assert.matches("--secret-file is empty", refusal("insecure = true", nil, "--secret-file", nodes.write("secret", "\n")), 1, true)
+    assert.equal("", refusal("", empty))
+    assert.equal("", refusal(("secret = %q"):format(SECRET), empty, "--insecure"))
+  end)
+
+  it("may be empty with `insecure` if all links have TLS", function()
+    local path = require("spec.helper.keys").authority():issue("a")
+    assert.equal("", refusal("insecure = true", { HOLT_SECRET = "" }, "--keys", path))
+    assert.matches("HOLT_SECRET is empty", refusal("insecure = true, accept_plain = true", { HOLT_SECRET = "" }, "--keys", path))
+  end)
+
+  it("is like the HTTP token, which keeps monitoring from starting if it is empty, unless the port has api_tokens", function()
+    local empty = { HOLT_HTTP_TOKEN = "" }
+    assert.matches("HOLT_HTTP_TOKEN is empty", refusal("", empty, "--http", "127.0.0.1:0"))
+    assert.equal("", refusal("", empty, "--http", "127.0.0.1:0", "--api-tokens", nodes.write("tokens", "ops ops-0123456789abcdef\n")))
+    local node <close> = require("holt").node({})
+    for _, option in ipairs({ "monitor", "dashboard" }) do
+      local _, err = pcall(node.http, node, { listen = "127.0.0.1:0", token = "", [option] = true })
+      assert.matches("the option 'token' is empty", tostring(err))
+    end
+    assert.is_string(node:http({ listen = "127.0.0.1:0", token = "" }).url)
+  end)
+
   it("has its reader in common with the HTTP token, which works without its line end and its mark", function()
     for token, statuses in pairs { ["\xEF\xBB\xBFgreen\r\n"] = { 200, 401, 401 }, ["\n"] = { 401, 401, 401 } } do
       local address = "127.0.0.1:" .. nodes.free_port()

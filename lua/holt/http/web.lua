@@ -402,6 +402,10 @@ local function settings_of(given)
   elseif settings.dashboard_actions and settings.api == false then
     error(errors.new("invalid", "the dashboard's actions are requests to the API; remove api = false, or dashboard_actions"), 0)
   end
+  if token == "" and (settings.monitor or settings.dashboard) and not settings.api_tokens then
+    local text = "%s is empty, so HTTP at %s would show the node's state without a token; give the token, or do not set it"
+    error(errors.new("insecure", text:format(given.token and "the option 'token'" or "HOLT_HTTP_TOKEN", settings.listen)), 0)
+  end
   settings.dashboard = settings.dashboard or settings.dashboard_actions
   settings.monitor = settings.dashboard or settings.monitor or settings.monitor == nil and settings.is_local
   settings.api = settings.api or settings.api == nil and settings.api_tokens ~= nil

@@ -218,6 +218,12 @@ function M.resolve(script)
   return values, origins
 end
 
+---Whether HOLT_SECRET applies to the next node, and is empty. `resolve` treats such a variable as absent.
+---@return boolean
+function M.has_empty_secret()
+  return not is_taken and os.getenv("HOLT_SECRET") == ""
+end
+
 ---A node stands: further ones are the script's alone. One that failed leaves the layers to the next try.
 function M.take()
   is_taken = true

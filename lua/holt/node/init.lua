@@ -174,6 +174,11 @@ local function settings_problem(settings, origins)
   if settings.name == "" then
     return "option 'name' is an empty text: name the node, or leave it out for a random one"
   end
+  local empty = secret.empty_place(settings, origins, config.has_empty_secret())
+  local takes_plain_links = settings.insecure and (not settings.keys or settings.accept_plain)
+  if empty and takes_plain_links and not core.is_simulated then -- A simulation forces `insecure`.
+    return ("%s is empty, so with 'insecure' any host could link with this node; give the secret, or do not set it"):format(empty)
+  end
   for _, option in ipairs({ "name", "channel", "data" }) do
     if settings[option] and settings[option]:find("\0", 1, true) then
       return ("option '%s' has a zero byte"):format(option)

@@ -104,21 +104,50 @@ function M.read(kind, from)
   return text
 end
 
----Take the secret out of a node's settings. It is the option `secret`, or `secret` of the option `cluster`: the one that was said
----at the stronger place counts.
+---A node's secret is the option `secret`, or `secret` of the option `cluster`: the one that was said at the stronger place counts.
+---@param settings table
+---@param origins table<string, string>
+---@return boolean
+local function is_in_cluster(settings, origins)
+  if not (settings.cluster and settings.cluster.secret) then
+    return false
+  end
+  return not settings.secret or (RANK[origins.cluster] or 1) > (RANK[origins.secret] or 1)
+end
+
+---The place that gives a node an empty secret, for a message. Nil if it has a secret, or was given none.
+---@param settings table
+---@param origins table<string, string>
+---@param is_variable_empty boolean
+---@return string|nil
+function M.empty_place(settings, origins, is_variable_empty)
+  local text, place = settings.secret, "the option 'secret'"
+  if is_in_cluster(settings, origins) then
+    text, place = settings.cluster.secret, "the option 'cluster.secret'"
+  elseif origins.secret == "flags" then
+    place = "the file of --secret-file"
+  end
+  if text == "" then
+    return place
+  end
+  return not text and is_variable_empty and "HOLT_SECRET" or nil
+end
+
+---Take the secret out of a node's settings.
 ---@param settings table Changed: shows M.HIDDEN in its place.
 ---@param origins table<string, string>
 ---@return string|nil
 function M.take(settings, origins)
   local own, cluster = settings.secret, settings.cluster
   local shared = cluster and cluster.secret
+  local is_shared = is_in_cluster(settings, origins)
   if own then
     settings.secret = M.HIDDEN
   end
   if shared then
     settings.cluster = tables.merged(cluster, { secret = M.HIDDEN })
   end
-  if shared and (not own or (RANK[origins.cluster] or 1) > (RANK[origins.secret] or 1)) then
+  if is_shared then
     return type(shared) == "string" and M.read("secret", { option = "cluster.secret", text = shared }) or shared
   end
   local is_read = (RANK[origins.secret] or 1) >= RANK.environment -- from HOLT_SECRET or --secret-file
