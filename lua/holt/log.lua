@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local log_fields = require("holt.util.log_fields")
 local options = require("holt.util.options")
+local show = require("holt.util.show")
 
 local M = {}
 
@@ -17,6 +18,9 @@ local function writer(level)
     local ok, text = pcall(string.format, format, ...)
     if not ok then
       error("holt.log." .. level .. ": " .. tostring(text), 2)
+    end
+    if text:find("\27", 1, true) and core.log_format() == "text" then -- JSON escapes the character.
+      text = show.only_colours(text, "?")
     end
     core.log(level, text, true, log_fields.get())
   end

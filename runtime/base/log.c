@@ -21,6 +21,7 @@
 #define TIME_MAX     32
 #define FIELD_BYTES  200  /* of a name or a value */
 #define FIELDS_BYTES 2048 /* of all fields of a line, as they are written */
+#define RESET        "\033[0m"
 
 static enum holt_log_level threshold = HOLT_LOG_WARN;
 static enum holt_log_format format_used = HOLT_LOG_TEXT;
@@ -212,12 +213,15 @@ static bool is_direction_control(const uint8_t *at, size_t len) {
 }
 
 /* A message may quote what another node has sent, and a terminal obeys control characters: in their place it
- * gets question marks. U+0080 to U+009F are such characters, too. */
-static void disarm(char *text, size_t len, bool keeps_colours) {
+ * gets question marks. U+0080 to U+009F are such characters, too. Returns whether a colour is still set at
+ * the end of the text. */
+static bool disarm(char *text, size_t len, bool keeps_colours) {
+  bool is_coloured = false;
   for (size_t i = 0; i < len; i++) {
     uint8_t byte = (uint8_t)text[i];
     size_t colour = keeps_colours ? colour_length(text + i, len - i) : 0;
     if (colour > 0) {
+      is_coloured = colour != strlen(RESET) || memcmp(text + i, RESET, colour) != 0;
       i += colour - 1;
       continue;
     }
@@ -226,6 +230,7 @@ static void disarm(char *text, size_t len, bool keeps_colours) {
     if (byte == 0xc2 && i + 1 < len && ((uint8_t)text[i + 1] & 0xe0) == 0x80) text[i] = text[i + 1] = '?';
     if (is_direction_control((const uint8_t *)text + i, len - i)) memset(text + i, '?', 3);
   }
+  return is_coloured;
 }
 
 static bool is_indented(const char *line, size_t len) {
@@ -250,7 +255,7 @@ static void write_text(enum holt_log_level level, const char *time, const char *
   size_t at = (size_t)sprintf(line, "%s%sholt: %s: ", time, *time == '\0' ? "" : " ",
                               level == HOLT_LOG_WARN ? "warning" : words[level]);
   memcpy(line + at, text, len);
-  disarm(line + at, len, keeps_colours);
+  if (disarm(line + at, len, keeps_colours)) len += (size_t)sprintf(line + at + len, RESET);
   line[at + len] = '\n';
   holt_log_put(level, line, at + len + 1);
 }

@@ -203,6 +203,18 @@ describe("holt.show", function()
     assert.same("\27[31mred\27[0m\\27[2J\\1[5m\n\\u{9b}", show.harmless("\27[31mred\27[0m\27[2J\1[5m\n\xC2\x9B"))
   end)
 
+  it("lets no colour hide text, or last beyond its text", function()
+    for given, shown in pairs({
+      ["a\27[8mb"] = "ab",
+      ["\27[1;08;31ma\n"] = "\27[1;31ma\27[0m\n",
+      ["\27[38;5;8;8;48;2;8;8;8ma\27[m"] = "\27[38;5;8;48;2;8;8;8ma\27[m",
+      ["\27[1;38;38;5;8ma"] = "\27[1ma\27[0m",
+      ["\27[\27[8m8ma"] = "\\27[8ma",
+    }) do
+      assert.equal(shown, show.harmless(given))
+    end
+  end)
+
   it("shows what raises in its own metamethods", function()
     local value = setmetatable({}, { __tostring = error, __index = error, __len = error, __pairs = error })
     assert.same("{ a table whose __tostring raises }", show.text({ value }))

@@ -155,6 +155,9 @@ describe("the shell", function()
     a:eval(("node:map('stock'):set('evil', %q)"):format(answer))
     assert.same("a\\27]0;title\\7 \27[31mred\27[0m\nb\\27[2J", shown("get", "--control", a.control, "stock", "evil"))
     assert.same({ 0, answer, "" }, { run("get", "stock", "evil") }) -- for a program it stays as it is
+    a:eval("node:map('visitors'):set('eve\\27[31m\\nadmin', true)")
+    assert.same("eve\\27[31m\\nadmin", shown("keys", "--control", a.control, "visitors"))
+    assert.same({ 0, "eve\27[31m\nadmin", "" }, { run("keys", "visitors") })
   end)
 
   describe("watches", function()

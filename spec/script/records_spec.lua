@@ -245,6 +245,17 @@ describe("a log line of a handler #slow", function()
     assert.not_matches("\u{202e}", node:output("stderr"), 1, true)
   end)
 
+  it("lets no colour of the script hide text, or last beyond its line", function()
+    local node = start [[
+      for _, text in ipairs { "a\27[8mb", "\27[\27[8m8mc", "\27[31m" .. ("d"):rep(9000), "\27[8;38;5;8me" } do
+        require("holt").log.warn("%s", text)
+      end]]
+    await_text(node, "\27[38;5;8me\27[0m")
+    for _, line in ipairs({ ": ab\n", ": ?[8mc\n", "d…\27[0m\n" }) do
+      assert.matches(line, node:output("stderr"), 1, true)
+    end
+  end)
+
   it("has further fields in JSON", function()
     local node = start("holt.log.format('json')" .. WORK)
     await_text(node, [["level":"warn","message":"hello","queue":"q","job":"j1","tenant":"a \"b\"\n"}]])

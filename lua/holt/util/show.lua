@@ -44,17 +44,63 @@ function M.utf8(text)
   return table.concat(parts)
 end
 
----Without what a terminal would obey, but for colours and line breaks.
+local HIDES = 8 -- the attribute that makes text invisible
+local TAKES_COLOUR = { [38] = true, [48] = true, [58] = true } -- These attributes are followed by a mode, and by the numbers of a colour.
+local COLOUR_NUMBERS = { [2] = 3, [5] = 1 } -- by mode
+
+---The sequence ESC [ attributes m, without the attribute that hides text. It ends before a colour of an unknown mode, because
+---terminals disagree on where the next attribute begins.
+---@param attributes string
+---@return string
+local function visible_sequence(attributes)
+  local given, kept, at = {}, {}, 1
+  for number in (attributes .. ";"):gmatch("(%d*);") do
+    given[#given + 1] = number
+  end
+  while at <= #given do
+    local attribute, last = tonumber(given[at]), at
+    if TAKES_COLOUR[attribute] then
+      local count = COLOUR_NUMBERS[tonumber(given[at + 1] or "")]
+      if not count then
+        break
+      end
+      last = at + 1 + count
+    end
+    if attribute ~= HIDES then
+      table.move(given, at, last, #kept + 1, kept)
+    end
+    at = last + 1
+  end
+  return kept[1] and ("\27[%sm"):format(table.concat(kept, ";")) or ""
+end
+
+---The text with no escape sequences but colours, and none that hides text.
+---@param text string
+---@param substitute string It stands for the escape character of any other sequence.
+---@return string
+function M.only_colours(text, substitute)
+  return (text:gsub("\27(%[?[%d;]*m?)", function(rest)
+    local attributes = rest:match("^%[(.*)m$")
+    return attributes and visible_sequence(attributes) or substitute .. rest
+  end))
+end
+
+---Without what a terminal would obey, but for colours and line breaks. A colour ends with the text.
 ---@param text string
 ---@return string
 function M.harmless(text)
-  text = M.utf8(text):gsub("\1", "\\1"):gsub("\27(%[[%d;]*m)", "\1%1"):gsub("[\0\2-\8\11-\31\127]", function(c)
+  text = M.only_colours(M.utf8(text), "\\27"):gsub("[\0-\8\11-\26\28-\31\127]", function(c)
     return ("\\%d"):format(c:byte())
   end)
   text = text:gsub("\xC2([\x80-\x9F])", function(c) -- which some terminals obey, too
     return ("\\u{%x}"):format(c:byte())
   end)
-  return (text:gsub("\1", "\27"))
+  local last_colour = text:match("^.*\27%[([%d;]*)m")
+  if not last_colour or last_colour:find("^0*$") then
+    return text
+  end
+  local body, line_end = text:match("^(.-)(\n?)$")
+  return body .. "\27[0m" .. line_end
 end
 
 ---The text as one line that a terminal only shows: colours, tabs, line breaks and changes of direction are escaped too.

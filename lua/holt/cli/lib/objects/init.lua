@@ -1,6 +1,8 @@
 --- holt get, set, remove, push, pop, keys, destroy: a running node's shared objects, from the shell. Exit codes:
 -- 0 done, 1 failed or not there, 2 usage, 3 no quorum, 4 time-out, 6 outcome unknown.
 -- @module holt.cli.lib.objects
+local as_line = require("holt.util.show").line
+local core = require("holt.core")
 local jobs = require("holt.cli.lib.terminal.jobs")
 local json = require("holt.json")
 local json_reader = require("holt.util.json_reader")
@@ -193,8 +195,11 @@ M.keys = verbs.new("keys", {
     if #list == 0 and values.after and not values.json_key and type(M.value_of(values.after)) ~= "string" then
       term.say("'%s' has no key after the text '%s'; for a key of another type, give --json-key", request.name, values.after)
     end
+    local is_for_people = core.is_terminal(1) and not values.json
     for _, item in ipairs(list) do
-      if request.name or values.json then
+      if is_for_people and type(item) == "string" then
+        term.print(as_line(item))
+      elseif request.name or values.json then
         show(item, values.json)
       else
         term.print(("%-8s %8d  %s"):format(item.kind, item.size, jobs.text(item.name)))
