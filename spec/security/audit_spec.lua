@@ -160,7 +160,26 @@ describe("the audit log", function()
     assert.same({
       { operation = "job_put", outcome = "done", actor = user(), via = "socket", object = "mail", item = "m3" },
       { operation = "accept_lost", outcome = "done", actor = user(), via = "socket" },
+      { operation = "backup", outcome = "done", actor = user(), via = "socket" },
     }, lines())
+  end)
+
+  it("has two lines for each backup and exported object, and none for their pieces or an import's views", function()
+    start()
+    node:eval([[for n = 1, 4 do assert(node:map("patients"):set(n, ("x"):rep(200000))) end assert(node:queue("mail"):push(1))]])
+    local export = test.folder() .. "/export"
+    assert.equal(0, (run("backup", test.folder() .. "/backup", "--node=m")))
+    assert.equal(0, (run("export", "patients", "mail", "--output", export, "--node=m")))
+    assert.equal(0, (run("import", export, "--replace", "--node=m")))
+    local told = {}
+    for _, line in ipairs(lines("changes")) do
+      if line.operation ~= "import" then
+        assert.equal(user(), line.actor)
+        told[#told + 1] = table.concat({ line.operation, line.outcome, line.object }, " ")
+      end
+    end
+    assert.same({ "backup started", "backup done", "export started patients", "export done patients", "export started mail",
+      "export done mail" }, told)
   end)
 
   it("counts no run for a second cancel of a run that is still open", function()
@@ -298,7 +317,7 @@ describe("the audit log", function()
       assert.same({ user(), "socket" }, { line.actor, line.via })
       told[i] = line.operation .. " " .. line.outcome
     end
-    assert.same({ "workflow_cancel done", "workflow_cancel done", "eval started", "import done", "node_reload done",
+    assert.same({ "workflow_cancel done", "workflow_cancel done", "eval started", "export done", "import done", "node_reload done",
       "node_reload failed" }, told)
     assert.is_nil(log():find("private"))
     assert.equal(user(), node:eval('return flow:get("b").canceled_by'))
@@ -368,6 +387,18 @@ describe("the audit log", function()
         code = "denied" },
       { operation = "node_reload", outcome = "done", actor = "certificate ada", via = "remote" },
       { operation = "node_reload", outcome = "refused", actor = "certificate bob", via = "remote", code = "denied" },
+    }, lines())
+    node:eval('assert(node:map("patients"):set("p1", 1))')
+    local eve = keys("eve", "--allow", "use >", "--allow", "read prices")
+    assert.equal(0, (as(ada, "backup", "m", test.folder() .. "/backup")))
+    assert.equal(1, (as(bob, "backup", "m", test.folder() .. "/backup")))
+    assert.equal(0, (as(bob, "export", "patients")))
+    assert.equal(1, (as(eve, "export", "patients")))
+    assert.same({
+      { operation = "backup", outcome = "done", actor = "certificate ada", via = "remote" },
+      { operation = "backup", outcome = "refused", actor = "certificate bob", via = "remote", code = "denied" },
+      { operation = "export", outcome = "done", actor = "certificate bob", via = "client", object = "patients" },
+      { operation = "export", outcome = "refused", actor = "certificate eve", via = "client", object = "patients", code = "denied" },
     }, lines())
   end)
 

@@ -1,7 +1,10 @@
 --- The operations on the cluster as a whole. No rule covers them: they have no route. The node's own user reaches them, and
 -- its operators those with `is_remote`.
 -- @module holt.api.operations.cluster
+local audit = require("holt.audit")
 local calls = require("holt.api.call")
+local core = require("holt.core")
+local errors = require("holt.errors")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 
@@ -64,6 +67,9 @@ end
 ---@param request table
 ---@return holt.audit.Entry|nil
 local function backup_entry(request)
+  if request.action == "copy" or request.action == "copy_all" then
+    return { operation = "backup" }
+  end
   return request.action == "accept_lost" and { operation = "accept_lost" } or nil
 end
 
@@ -72,8 +78,19 @@ end
 local function transfer_entry(request)
   if request.action == "write" then
     return { operation = "import", object = request.name }
+  elseif request.action == "view" and not request.is_for_import then
+    return { operation = "export", object = request.name }
   end
   return backup_entry(request)
+end
+
+---An export that may not read one of the objects that it names ends at their list, before any view. Each of them gets a line.
+---@param call holt.api.Call
+---@param names64 string[]
+local function audit_refused_export(call, names64)
+  for _, name64 in ipairs(names64) do
+    audit.write(call.node, call.caller, { operation = "export", outcome = "refused", object = core.from_base64(name64), code = "denied" })
+  end
 end
 
 ---@type table<string, table>
@@ -131,7 +148,7 @@ return {
   },
   cluster_backup = {
     is_remote = true, rights = {}, errors = { "not_found" },
-    audit = backup_entry, audit_names = { "accept_lost" },
+    audit = backup_entry, audit_names = { "accept_lost", "backup" },
     summary = "`copy` opens a snapshot of the whole state, `copy_all` also one of the journals. `read` gives the next piece of a `view`. "
       .. "`accept_lost` records that the handled journal entries which no member has are lost.",
     request = schema.object({ action = schema.text(""), view = schema.integer("", 1), pin = schema.integer("", 1),
@@ -149,12 +166,17 @@ return {
   },
   object_transfer = {
     method = "transfer", rights = {}, errors = { "not_found" },
-    audit = transfer_entry, audit_names = { "accept_lost", "import" },
+    audit = transfer_entry, audit_names = { "accept_lost", "backup", "export", "import" },
     summary = "Parts of objects and of the whole state, for `holt export`, `import` and `backup`. Another version of holt can change it.",
     request = schema.object({}), answer = {},
     run = function(call, request)
-      local answer = require("holt.api.transfer").answer(node_for(call, request.action), request)
-      if request.action == "write" and answer.code then
+      local is_answered, answer = pcall(require("holt.api.transfer").answer, node_for(call, request.action), request)
+      if not is_answered then
+        if request.names64 and errors.has_code(answer, "denied") then
+          audit_refused_export(call, request.names64)
+        end
+        error(answer, 0)
+      elseif request.action == "write" and answer.code then
         call.failure = answer
       end
       return answer

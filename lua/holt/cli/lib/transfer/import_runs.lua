@@ -37,7 +37,7 @@ end
 ---@param done string What the import has changed so far.
 ---@return boolean has_jobs_of_runs
 function M.check(carrier, of, done)
-  local view = carrier:ask("view", { name = of.name, whole = true }).id
+  local view = carrier:ask("view", { name = of.name, whole = true, is_for_import = true }).id
   local brought, count, example = of.jobs_of_runs or {}, 0, nil
   local has_any = false
   repeat
