@@ -194,6 +194,24 @@ for _, place in ipairs { "member", "client" } do
       assert.same({ 3, true }, { #page.entries, page.has_more })
     end)
 
+    it("lists a map with keys that are no texts only with a prefix, which may be empty", function()
+      local map = member:map("mixed")
+      assert(map:set_all({ a = 1, [("z"):rep(40)] = 2, ["\xff"] = 3 }))
+      for _, key in ipairs({ 1001, -1, 1.5, true, false, {}, { "hall", 2 }, { row = 1 } }) do
+        assert(map:set(key, 0))
+        for _, query in ipairs({ "", "?after=a", "?limit=1" }) do
+          local response = send("GET", "/maps/mixed/entries" .. query)
+          assert.equal(400, response.status)
+          assert.matches("?prefix=", response.body, 1, true)
+        end
+        assert.same({ 1, 2, 3 }, lists.pluck(ok("GET", "/maps/mixed/entries?prefix=").entries, "value"))
+        assert(map:remove(key))
+      end
+      assert.same({ 1, 2, 3 }, lists.pluck(ok("GET", "/maps/mixed/entries").entries, "value"))
+      assert(member:map("bytes", { key_codec = "raw" }):set_all({ ["\1"] = 1, ["\x90"] = 2 }))
+      assert.same({ 1, 2 }, lists.pluck(ok("GET", "/maps/bytes/entries").entries, "value"))
+    end)
+
     it("takes a weak ETag, for a write and for a removal", function()
       for _, method in ipairs { "PUT", "DELETE" } do
         local path, body = "/maps/m/entries/k", method == "PUT" and { value = 2 } or nil

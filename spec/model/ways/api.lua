@@ -91,7 +91,7 @@ form("get", "map_get", function(s) return entry("GET", s, { stale = s.is_local }
   function(o) return o.value ~= nil and { 200, exactly({ value = o.value, revision = o.revision }, "value") } or M.failure("not_found") end)
 form("list", "map_list", function(s)
   return { "GET", ("/maps/%s/entries"):format(s.name),
-    { prefix = s.prefix ~= "" and s.prefix or nil, after = s.after, limit = s.limit, stale = s.is_local } }
+    { prefix = s.prefix, after = s.after, limit = s.limit, stale = s.is_local } }
 end, function(o)
   return ok({ has_more = o.has_more, revision = values.SOME,
     entries = list(o.entries, function(e) return exactly({ key = e.key, value = e.value, revision = e.revision }, "key value") end) })

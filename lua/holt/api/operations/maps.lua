@@ -99,6 +99,26 @@ local function write(call, request)
   return { revision = revision, old = old }
 end
 
+-- Keys ascend as integers, texts, then all others. So the two ends of that order show whether a map has only texts.
+local BEHIND_TEXTS = "\x80" -- in MessagePack, the least encoding of those others
+local ENDS = { { limit = 1 }, { limit = 1, after = BEHIND_TEXTS } }
+
+---Refuse a list that would pass for the whole map, although it leaves keys out.
+---@param map any
+local function check_only_texts(map)
+  for _, range in ipairs(ENDS) do
+    local page, err = map.internal.page(map, range)
+    if not page and err.code ~= "codec" then -- A list with `after` must get past an entry that cannot be read.
+      error(err, 0)
+    end
+    local entry = page and page.entries[1]
+    if entry and type(entry.key) ~= "string" then
+      fail("invalid", "map '%s' has a key that is a %s, and the API lists only keys that are texts; to list those, add ?prefix= (empty)",
+        map.name, type(entry.key))
+    end
+  end
+end
+
 ---Refuse a watch that cannot begin, while the status can still say so.
 ---@param call holt.api.Call
 ---@param request table
@@ -176,7 +196,8 @@ return {
   map_list = {
     route = "GET /v1/maps/{name}/entries", rights = { name = "read" },
     audit = "never",
-    summary = "List the entries whose keys are texts, in ascending order. Each answer is a snapshot.",
+    summary = "List the entries whose keys are texts, in ascending order. Each answer is a snapshot. "
+      .. "If the map has other keys too, `prefix` is required, and may be empty.",
     request = schema.object({ name = NAME, prefix = PREFIX, after = schema.bytes("Begin after this key."), stale = schema.STALE,
       limit = schema.integer("At most this many. Default 100.", 1, 1000) }, "name"),
     answer = schema.object({
@@ -187,7 +208,12 @@ return {
     }, "entries", "has_more", "revision"),
     run = function(call, request)
       local range = { prefix = request.prefix or "", after = request.after, limit = request.limit or 100, max_bytes = PAGE_BYTES }
-      return (must(call:open("map", request):page(tables.merged(call:reading(request), range))))
+      local map = call:open("map", request)
+      local page = must(map:page(tables.merged(call:reading(request), range)))
+      if not request.prefix then
+        check_only_texts(map)
+      end
+      return page
     end,
   },
   map_watch = {
