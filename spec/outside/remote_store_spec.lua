@@ -74,6 +74,31 @@ describe("the store of a remote map", function()
     PostgreSQL = function() return ("holt.postgres(%q)"):format(postgres.start().url) end,
     ["a table of functions"] = function() return IN_A_FILE:format(test.folder() .. "/store", test.folder() .. "/store") end,
   }) do
+    it("in " .. name .. " is left alone by a cluster of another name, until that calls resume #server", function()
+      local store = make()
+      local function start(cluster)
+        return test.start({ name = "n1", control = "holt/" .. cluster, script = ([[
+          holt = require "holt"
+          node = holt.node { cluster = { name = %q, members = 1 }, request_timeout = 30 }
+          function open() users = node:remote_map("users", { store = %s }) end
+          function code(_, err) return err.code end]]):format(cluster, store) })
+      end
+      local shop, staging = start("shop-in-town"), start("shop-in-test")
+      shop:eval("open() assert(users:set('ada', 1))")
+      assert.equal(1, staging:eval("open() return users:get('ada')"))
+      assert.matches("'shop%-in%-town'.*prefix.*map:resume%(%)", staging:eval("select(2, users:set('ada', 2)).message"))
+      assert.same({ "foreign", "foreign", "foreign", "foreign" },
+        staging:eval("{ code(users:remove('ada')), code(users:clear()), code(users:destroy()), code(node:destroy('users')) }"))
+      staging:wait_output("belongs to the cluster")
+      assert.same({ true, 1 }, shop:eval("{ users:set('ada', 3) }"))
+      staging:eval("users:close() open() users:on('resync', function() is_told = true end) assert(users:resume())")
+      staging:wait_for("is_told")
+      assert.same({ true, 3 }, staging:eval("{ users:set('ada', 4) }"))
+      assert.same({ "foreign", "foreign" }, shop:eval("users:close() open() return { code(users:set('ada', 5)), code(users:clear()) }"))
+      assert.equal(4, staging:eval("users:get('ada')"))
+      assert.not_matches("has lost writes", staging:output() .. shop:output())
+    end)
+
     it("in " .. name .. " takes each write of a restored cluster once, although it is ahead of that cluster #server", function()
       local data, copy = test.folder() .. "/data", test.folder() .. "/copy"
       local node = test.start({ name = "n1", flags = { "--data", data }, script = ([[

@@ -77,7 +77,9 @@ function await(self, question)
     return lost(self)
   end
   local done, texts = messages.answer(question.answer)
-  if not done then
+  if not done and texts:sub(1, #messages.FOREIGN) == messages.FOREIGN then
+    return object.fail(self, "foreign", "%s", texts:sub(#messages.FOREIGN + 1))
+  elseif not done then
     local code = texts:find("^TOOLARGE") and "too_large" or redis_codes.of(texts)
     return object.fail(self, code, "its store refused: %s", texts)
   end

@@ -135,32 +135,45 @@ local function tried(f, ...)
 end
 
 local NONCES = "\3" -- No answer begins with this byte.
+local OWNER = -1 -- The nonces of this step are the name of the cluster, eight bytes each. Release 0.9 reads and ignores them.
 
 ---@class holt.KeptSteps
 ---@field at integer The last step.
 ---@field answers table<integer, string> By step: those that the cluster may request again.
 ---@field nonces table<integer, integer> Of their requests. Data stored by release 0.4 has none.
+---@field owner? string The cluster that has stored the text, if it has another name.
 
 -- The stored text: identity, step, then texts: NONCES with pairs of a step and its nonce, and the answers up to the last step.
 ---@param text string|nil
----@param own_id integer
+---@param map holt.RemoteState
 ---@return holt.KeptSteps
-local function read_steps(text, own_id)
+local function read_steps(text, map)
   local steps, list = { at = 0, answers = {}, nonces = {} }, {}
-  if not text or string.unpack("<i8", text) ~= own_id then
+  if not text then
     return steps
   end
-  local at, place = string.unpack("<i8", text, 9)
+  local id, at, place = string.unpack("<i8i8", text)
   while place <= #text do
     list[#list + 1], place = string.unpack("<s4", text, place)
   end
   local has_nonces = list[1] and list[1]:sub(1, 1) == NONCES
   local packed = has_nonces and table.remove(list, 1) or ""
+  local nonces, owner = {}, ""
   for from = 2, #packed, 16 do
     local step, nonce = string.unpack("<i8i8", packed, from)
-    steps.nonces[step] = nonce
+    nonces[step] = nonce
+    if step == OWNER then
+      owner = owner .. string.pack("<i8", nonce):match("^[^\0]*")
+    end
+  end
+  if owner ~= "" and owner ~= map.cluster then
+    steps.owner = owner
+  end
+  if steps.owner or id ~= map.id then
+    return steps
   end
   steps.at = at
+  steps.nonces = nonces
   table.move(list, 1, #list, at - #list + 1, steps.answers)
   return steps
 end
@@ -177,18 +190,24 @@ local function write_steps(steps, map)
     answers[#answers + 1] = string.pack("<s4", steps.answers[step])
     nonces[#nonces + 1] = steps.nonces[step] and string.pack("<i8i8", step, steps.nonces[step])
   end
+  for from = 1, #map.cluster, 8 do
+    nonces[#nonces + 1] = string.pack("<i8c8", OWNER, map.cluster:sub(from, from + 7))
+  end
   return string.pack("<i8i8s4", map.id, steps.at, table.concat(nonces)) .. table.concat(answers)
 end
 
 local function once(self, map, asked)
   local answer, stop, refusal
   local function change(kept)
-    local steps, step = read_steps(kept, map.id), asked.step
+    local steps, step = read_steps(kept, map), asked.step
     answer, stop = messages.kept_answer(asked, steps.answers[step], steps.nonces[step]), nil
     if not answer and steps.at == map.rewind then
       steps = { at = step - 1, answers = {}, nonces = {} }
     end
-    if steps.at < map.sure then
+    if steps.owner and not messages.may_use_foreign(asked) then
+      stop = "foreign"
+      map.owner = steps.owner
+    elseif steps.at < map.sure then
       stop = "lost"
     elseif answer then
       return kept
@@ -220,7 +239,7 @@ end
 ---@param map holt.RemoteState
 ---@param list holt.RemoteAsked[]
 ---@return string[] answers
----@return "lost"|"past"|holt.Error|nil stop
+---@return "lost"|"past"|"foreign"|holt.Error|nil stop
 function Store:run(map, list)
   local answers = {}
   for i, asked in ipairs(list) do

@@ -5,6 +5,7 @@
 --
 -- - No answer until the deadline: `unknown` for a write, which is still carried out once the store answers; `timeout` for a read.
 -- - Too many operations wait: `busy`. The store has lost completed writes: `store_lost`, until `resume` or `clear`.
+-- - The store belongs to a cluster of another name: `foreign`, until `resume`.
 -- @module holt.remote_map
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
@@ -282,7 +283,9 @@ local function clear_store(node, name, deadline)
     local left = math.max(0, deadline - core.now())
     problem = select(2, map:sync(math.min(left, map.timeout) / 2))
   end
-  if problem then
+  if problem and problem.code == "foreign" then
+    return problem
+  elseif problem then
     core.log("warn", ("%s: destroy could not remove the entries of remote_map '%s' from its store: %s")
       :format(node.name, name, problem.message))
     return nil

@@ -6,6 +6,7 @@
 local M = {}
 
 M.SILENT = 1 -- flag: no events
+M.FOREIGN = "OTHERCLUSTER " -- It begins the refusal of a store that belongs to a cluster of another name.
 
 ---@class holt.RemoteAsked
 ---@field verb string
@@ -66,6 +67,21 @@ end
 ---@return string
 function M.refusal(text)
   return "\2" .. text
+end
+
+---Whether this is the write of `resume`, which has no entries.
+---@param asked holt.RemoteAsked
+---@return boolean
+function M.is_resume(asked)
+  return asked.verb == "set" and #asked.texts == 0
+end
+
+---Whether an operation may run on the store of a cluster with another name: a read of a map that has had no write, or the `resume`
+---that takes the store over. A later read would hide that the other cluster has replaced this one's entries.
+---@param asked holt.RemoteAsked
+---@return boolean
+function M.may_use_foreign(asked)
+  return asked.step == 0 or (asked.begins and M.is_resume(asked))
 end
 
 ---The answer of `get` for these keys.

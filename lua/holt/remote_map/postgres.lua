@@ -41,6 +41,7 @@ local SIZE = "select count(*) from holt_entries where map = $1"
 local PAGE = "select digest, key, case when $4 then value end as value from holt_entries where map = $1 and digest > $2 "
   .. "order by digest limit $3"
 local UNDEFINED_TABLE = "42P01"
+local OWNER = math.maxinteger -- The name of the cluster is stored as the answer of this step, which release 0.9 reads and keeps.
 
 ---@class holt.PostgresStore
 ---@field db holt.Postgres
@@ -143,34 +144,36 @@ end
 
 -- The map's last step, and the answers up to it, by step. The nonce of each request is under the negative step. It locks them.
 ---@param batch holt.PostgresBatch
----@param id integer
+---@param map holt.RemoteState
 ---@return integer step
 ---@return table<integer, string> kept
 ---@return boolean is_foreign Another map has written the entries.
-local function lock(batch, id)
+---@return string|nil owner The cluster of that map, if it has another name.
+local function lock(batch, map)
   local row = query(batch, LOCK)[1]
   if not row then
     query(batch, ADD)
     row = query(batch, LOCK)[1]
   end
   local kept, at = {}, 1
-  while row.id == id and at <= #row.answers do
+  while at <= #row.answers do
     local step, answer, behind = string.unpack("<i8s4", row.answers, at)
     kept[step], at = answer, behind
   end
-  if row.id == id then
+  local owner = kept[OWNER] ~= map.cluster and kept[OWNER] or nil
+  if row.id == map.id and not owner then
     return row.step, kept, false
   end
-  return 0, kept, row.id ~= 0 and query(batch, ANY)[1] ~= nil
+  return 0, {}, row.id ~= 0 and query(batch, ANY)[1] ~= nil, owner
 end
 
 ---@param batch holt.PostgresBatch
 ---@param map holt.RemoteState
 ---@param list holt.RemoteAsked[]
 ---@return string[] answers
----@return "lost"|"past"|nil stop
+---@return "lost"|"past"|"foreign"|nil stop
 local function run(batch, map, list)
-  local step, kept, is_foreign = lock(batch, map.id)
+  local step, kept, is_foreign, owner = lock(batch, map)
   local answers, is_written, stop = {}, false, nil
   fetch(batch, list)
   for i, asked in ipairs(list) do
@@ -179,7 +182,10 @@ local function run(batch, map, list)
     if not earlier and step == map.rewind then
       step, kept = asked.step - 1, {}
     end
-    if step < map.sure and not asked.begins then
+    if owner and not is_written and not messages.may_use_foreign(asked) then
+      stop = "foreign"
+      map.owner = owner
+    elseif step < map.sure and not asked.begins then
       stop = "lost"
     elseif reads[asked.verb] then
       answers[i] = step >= asked.step and reads[asked.verb](batch, asked.texts) or nil
@@ -197,6 +203,7 @@ local function run(batch, map, list)
   map.is_foreign = is_foreign and (is_written or stop == "lost")
   if is_written then
     local parts = {}
+    kept[OWNER] = map.cluster
     for number, answer in pairs(kept) do
       parts[#parts + 1] = math.abs(number) > map.sure and string.pack("<i8s4", number, answer) or nil
     end
@@ -210,7 +217,7 @@ end
 ---@param map holt.RemoteState
 ---@param list holt.RemoteAsked[]
 ---@return string[] answers
----@return "lost"|"past"|holt.Error|nil stop
+---@return "lost"|"past"|"foreign"|holt.Error|nil stop
 function Store:run(map, list)
   local answers, stop = self.db:transaction(function(tx)
     return run({ tx = tx, name = map.name, values = {}, changed = {}, max_bytes = not list[2] and math.maxinteger or nil }, map, list)

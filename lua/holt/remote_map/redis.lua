@@ -1,8 +1,9 @@
 --- A remote map in Redis: the entries are the fields of one hash, PREFIX{NAME}. PREFIX{NAME}:steps has the number of the
--- last step, and the answers that the cluster may request again.
+-- last step, the name of its cluster, and the answers that the cluster may request again.
 -- @module holt.remote_map.redis
 local database_of = require("holt.redis").database_of
 local lines = require("holt.redis.line")
+local messages = require("holt.remote_map.messages")
 
 local M = {}
 
@@ -20,10 +21,12 @@ Store.__index = Store
 local BEFORE_WRITE = [[
 local entries, steps = KEYS[1], KEYS[2]
 local id, sure, step, verb = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[5]
-local begins, nonce, previous, rewind = ARGV[4]:match('^(%d),(%x*),(%x*),(%d*)$')
+local begins, may_use_foreign, nonce, previous, rewind, cluster = ARGV[4]:match('^(%d),(%d),(%x*),(%x*),(%d*),(.*)$')
 begins = begins == '1'
-local kept = redis.call('HMGET', steps, 'id', 'at', 'low', ARGV[3], 'full', 'n' .. ARGV[3], string.format('n%.0f', step - 1))
-local is_ours = kept[1] == id
+local kept = redis.call('HMGET', steps, 'id', 'at', 'low', ARGV[3], 'full', 'n' .. ARGV[3], string.format('n%.0f', step - 1), 'cluster')
+local is_foreign = kept[8] and kept[8] ~= cluster
+if is_foreign and may_use_foreign == '0' then return {'foreign', kept[8]} end
+local is_ours = kept[1] == id and not is_foreign
 local at = is_ours and tonumber(kept[2]) or 0
 local is_empty = redis.call('EXISTS', entries) == 0
 local is_gone = is_empty and is_ours and kept[5] == '1'
@@ -122,7 +125,7 @@ for i = low, math.min(sure, step - 1) do redis.pcall('HDEL', steps, string.forma
 redis.pcall('HDEL', steps, '')
 low = string.format('%.0f', math.max(low, math.min(sure + 1, step)))
 redis.call('HSET', steps, 'id', id, 'at', ARGV[3], 'low', low, ARGV[3], answer(), 'n' .. ARGV[3], nonce,
-  'full', redis.call('EXISTS', entries))
+  'full', redis.call('EXISTS', entries), 'cluster', cluster)
 return {'done', answer(), foreign}
 ]]
 
@@ -157,7 +160,9 @@ local function attempt(self, map, list)
     local words = { redis.is_forgetful and i == 1 and "EVAL" or "EVALSHA", redis.is_forgetful and i == 1 and script or redis.script }
     table.move({ "2", key, key .. ":steps", ("%x"):format(map.id), ("%d"):format(map.sure), ("%d"):format(asked.step) }, 1, 6, 3, words)
     local nonce = ("%x"):format(asked.nonce)
-    words[9], words[10] = table.concat({ asked.begins and 1 or 0, nonce, previous, map.rewind or "" }, ","), asked.verb
+    local may_use_foreign = messages.may_use_foreign(asked) and 1 or 0
+    words[9] = table.concat({ asked.begins and 1 or 0, may_use_foreign, nonce, previous, map.rewind or "", map.cluster }, ",")
+    words[10] = asked.verb
     previous = asked.is_write and nonce or previous
     commands[i] = table.move(asked.texts, 1, #asked.texts, 11, words)
   end
@@ -176,6 +181,7 @@ local function attempt(self, map, list)
     end
     map.is_foreign = map.is_foreign or reply[3] == "foreign"
     map.ahead = reply[1] == "past" and tonumber(reply[2]) or nil
+    map.owner = reply[1] == "foreign" and reply[2] or nil
     if reply[1] ~= "done" then
       return answers, reply[1] == "gap" and "past" or reply[1]
     end
@@ -185,11 +191,11 @@ local function attempt(self, map, list)
 end
 
 ---Run operations in order. Each completed one has an answer; `stop` is the reason why the others have none: "lost", "past"
----(another leader is ahead), or an error after which they can be tried again.
+---(another leader is ahead), "foreign" (a cluster of another name has the store), or an error after which they can be tried again.
 ---@param map holt.RemoteState
 ---@param list holt.RemoteAsked[]
 ---@return string[] answers
----@return "lost"|"past"|holt.Error|nil stop
+---@return "lost"|"past"|"foreign"|holt.Error|nil stop
 function Store:run(map, list)
   local answers, stop = attempt(self, map, list)
   if self.redis.is_forgetful and #answers == 0 then

@@ -3,9 +3,11 @@
 -- - The store cannot be reached: operations wait, and the leader retries with growing pauses.
 -- - Another member becomes leader: the store gives it the answers of completed operations, and runs nothing twice.
 -- - The store has lost completed operations: all waiting ones end with `store_lost`.
+-- - The store belongs to a cluster of another name: operations are refused with `foreign`, until `resume` takes the store over.
 -- - The cluster was restored, and the store is ahead of it: the store keeps its entries, and goes back to the cluster's step.
 -- @module holt.remote_map.serve
 local backoff = require("holt.util.backoff")
+local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local messages = require("holt.remote_map.messages")
@@ -18,10 +20,14 @@ local OP = object.ops("remote_map")
 local AT_ONCE, AT_ONCE_BYTES = 64, 1024 * 1024 -- operations that are sent to the store together
 local PAUSE_MIN, PAUSE_MAX = 0.02, 1 -- seconds
 local REPORT_TIMEOUT = 5
+local FOREIGN = "its store belongs to the cluster '%s', and was left alone. Give each cluster its own prefix or database, and then call "
+  .. "map:resume(). With this store, map:resume() takes the entries over from that cluster"
 
 ---What the leader and the store tell each other about a map.
 ---@class holt.RemoteState
 ---@field name string
+---@field cluster string The name of this cluster, which each write leaves in the store.
+---@field owner? string Set by the store: the name of the other cluster, if it has stopped with "foreign".
 ---@field id integer The map's identity, which differs between clusters.
 ---@field sure integer The last step that the store must have.
 ---@field is_foreign? boolean Set by the store: a write or a loss has met the entries of a map with another identity.
@@ -38,6 +44,7 @@ local REPORT_TIMEOUT = 5
 ---@field batch? table[] The operations that the store is running, until their answers are committed.
 ---@field passed? { index: integer, step: integer } The operation that the store has last been ahead of, and `ahead` of that time.
 ---@field is_finishing? boolean No further operations are run.
+---@field owner? string The other cluster that has the store, if that was logged.
 ---@field problem? string Why the store did not answer last, if that was logged.
 
 -- Ask the cluster for the waiting operations again. Its answer has the expected state of the store at the same moment.
@@ -116,11 +123,11 @@ end
 
 local function warn_of_takeover(self)
   local text = "%s: remote_map '%s' takes over the entries of another cluster, or of a destroyed map; "
-    .. "if that cluster still runs, its calls fail with store_lost: give each cluster its own prefix or database"
+    .. "if that cluster still runs, its calls fail: give each cluster its own prefix or database"
   core.log("warn", text:format(self.node.name, self.name))
 end
 
-local function lost(self, executor, is_foreign)
+local function warn_of_loss(self, is_foreign)
   local text = "%s: remote_map '%s' is stopped: its store has lost writes (wiped, an old copy, or another database); "
     .. "call map:resume() to continue with what the store has, or map:clear() to empty it"
   if is_foreign then
@@ -128,8 +135,26 @@ local function lost(self, executor, is_foreign)
       .. "give each cluster its own prefix or database before you resume, since clear and destroy would remove the entries of both"
   end
   core.log("error", text:format(self.node.name, self.name))
+end
+
+-- End all waiting operations with `store_lost`. The next `resume` or `clear` begins anew.
+local function stop_map(self, executor)
   object.change(self, "serve", OP.lost, { timeout = REPORT_TIMEOUT }, { numbers = { executor.next } }, function() end)
   executor.next = nil
+end
+
+-- Refuse the operations without an answer, up to the first `resume`.
+local function refuse_foreign(self, executor, map, list, answers)
+  local text = FOREIGN:format(map.owner)
+  for i = #answers + 1, #list do
+    if messages.is_resume(list[i]) then
+      return
+    elseif executor.owner ~= map.owner then
+      executor.owner = map.owner
+      core.log("error", ("%s: remote_map '%s': %s"):format(self.node.name, self.name, text))
+    end
+    answers[i] = messages.refusal(messages.FOREIGN .. text)
+  end
 end
 
 -- A store drops an answer only after the cluster has committed it. So if the cluster was asked again, and that write still waits, the
@@ -166,7 +191,8 @@ function M.run(self)
     self.executor.changed:wake_all()
   end
   self.executor = executor
-  local map, pauses = { name = self.name }, backoff.new(PAUSE_MIN, PAUSE_MAX, false)
+  local map = { name = self.name, cluster = cluster_status.name(self.node) }
+  local pauses = backoff.new(PAUSE_MIN, PAUSE_MAX, false)
   while not executor.is_finishing do
     local news <close> = executor.changed:push()
     if executor.is_stale then
@@ -183,7 +209,10 @@ function M.run(self)
       list = rewind_if_restored(self, executor, map, list)
       executor.batch, map.is_foreign = list, false
       local answers, stop = self.store:run(map, list)
-      if map.is_foreign and #answers > 0 then
+      if stop == "foreign" then
+        refuse_foreign(self, executor, map, list, answers)
+      elseif map.is_foreign and #answers > 0 then
+        executor.owner = nil
         warn_of_takeover(self)
       end
       local is_reported = report(self, executor, map, list, answers)
@@ -191,7 +220,10 @@ function M.run(self)
       if not is_reported then
         executor.next = nil
       elseif stop == "lost" then
-        lost(self, executor, map.is_foreign)
+        warn_of_loss(self, map.is_foreign)
+        stop_map(self, executor)
+      elseif stop == "foreign" and #answers < #list then -- The second round of that `resume` begins anew, and so takes the store over.
+        stop_map(self, executor)
       elseif stop == "past" then
         executor.passed = map.ahead and { index = executor.next, step = map.ahead }
         executor.next = nil
@@ -206,7 +238,7 @@ function M.run(self)
       if not stop or #answers > 0 then
         pauses:reset()
       end
-      if stop and stop ~= "lost" then
+      if stop and stop ~= "lost" and stop ~= "foreign" then
         pauses:sleep()
       end
     end

@@ -176,7 +176,7 @@ function RemoteMap:clear(opts)
   return ask(self, "clear", "clear", {}, options.check("remote_map:clear", opts, object.WRITE_RULES))
 end
 
----After `store_lost`: go on with the entries that the store has.
+---After `store_lost` or `foreign`: go on with the entries that the store has.
 function RemoteMap:resume(opts)
   opts = options.check("remote_map:resume", opts, object.WRITE_RULES)
   local ok, err

@@ -105,6 +105,7 @@ local RemoteMap = {}
 function RemoteMap:sync(options) end
 
 ---After `store_lost`: accept the loss, and continue with the entries that the store has. Listeners get `resync`.
+---After `foreign`: take the store over from the other cluster.
 ---@param options? { timeout?: number, fence?: integer }
 ---@return true|nil ok
 ---@return holt.Error? err unknown, no_quorum, timeout, closed

@@ -29,7 +29,8 @@ return {
     .. "Or a clock is wrong: compare `date` on both machines. "
     .. "For a job that has expired, see docs/use/jobs.md.",
   fenced = "The lock was lost. Stop the work that it protects, and take the lock again.",
-  foreign = "The other node or the data directory belongs to another cluster, or the directory to another node. The message names both.",
+  foreign = "The other node or the data directory belongs to another cluster, or the directory to another node. The message names both. "
+    .. "For the store of a remote map, give each cluster its own prefix; map:resume() takes the store over.",
   full = "Nothing was written. Remove entries or start workers; node:objects() shows the sizes. If the members have the memory, raise the "
     .. "quota with `holt member quota SIZE` or cluster.max_state_bytes (docs/run/full-state.md). If the error names "
     .. "a queue's max_jobs, add workers, raise that option, or give queue:put the option wait.",
