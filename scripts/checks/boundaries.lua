@@ -50,6 +50,12 @@ local BOUNDARIES = {
     says = "uses the private state of a send queue; call a method of holt.emitter.send_queue",
   },
   {
+    within = { "^lua/holt/" },
+    except = { "^lua/holt/types/", "^lua/holt/http/client%.lua", "^lua/holt/test/sim/scenario%.lua" }, -- They have `response:json`.
+    refuses = { "[^.%w_]json%.decode%f[^%w_]" },
+    says = "reads JSON with the decoder of scripts, which refuses wide numbers; use holt.util.json_reader",
+  },
+  {
     within = { "^runtime/scripting/binding/" },
     refuses = { '"require"' },
     says = "loads a Lua module; let Lua hand its functions to C",

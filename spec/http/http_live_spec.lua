@@ -137,6 +137,12 @@ describe("a WebSocket", function()
     assert.matches('"values":[[],{}]', talk(web, [=[['{"subject":"a","values":[[],{}]}']]=], 1)[1], 1, true)
   end)
 
+  it("passes a whole number that Lua would round as a string #slow", function()
+    local web = webs.serve():websocket("/", { hear = "a", emit = "a" })
+    local heard = talk(web, [=[['{"subject":"a","values":[89014103211118510721]}']]=], 1)
+    assert.matches('"values":["89014103211118510721"]', heard[1], 1, true)
+  end)
+
   it("hears and emits the subjects that it is bound to, and no others #slow", function()
     local web, node = webs.serve({}, { name = "a", transport = "memory", listen = "a" })
     local other = webs.keep(holt.node({ name = "b", transport = "memory", connect = "a" }))

@@ -10,6 +10,7 @@ local wide = require("holt.util.wide")
 local M = {}
 
 local SLASH = ("/"):byte()
+local ROUNDED = "request:json: a request got 400 for a whole number that Lua would round; for %s, %s"
 
 local function refuse(status, message)
   error(errors.new("invalid", message, { http_status = status }), 0)
@@ -28,7 +29,8 @@ function Request:json()
   end
   local rounded = wide.first_rounded(self.body)
   if rounded then
-    options.warn("request:json: a request got 400 for a whole number that Lua would round; " .. wide.advice("request.body"))
+    local path = self.target:match("^[^?]*") -- After `return request:json()`, the stack has no line of the script.
+    options.warn(ROUNDED:format(path, wide.advice("request.body")))
     refuse(400, rounded .. "; send it as a string")
   end
   return value

@@ -383,10 +383,10 @@ function json.encode(value) end
 
 ---The value of a JSON text.
 ---@param text string
----@param opts? holt.JsonDecodeOptions
+---@param options? holt.JsonDecodeOptions
 ---@return any value
 ---@return holt.Error? err codec
-function json.decode(text, opts) end
+function json.decode(text, options) end
 
 ---A JSON array of the arguments; nil becomes null.
 ---@param ... any

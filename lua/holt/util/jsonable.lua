@@ -306,7 +306,7 @@ function restore(form, is_own)
 end
 
 ---The value that an exact form stands for.
----@param form any As json.decode gives it.
+---@param form any As `decode` gives it.
 ---@return any value nil on failure; null is holt.null.
 ---@return holt.Error? err `invalid`
 function M.from_exact(form)
