@@ -131,6 +131,7 @@ for language, driver in pairs(DRIVERS) do
     end)
 
     it("starts, reads and steers the runs of a workflow #slow", function()
+      test.expect_error("a bug")
       nodes.n1:eval([[
         node:workflow("order", { attempts = 1 }, function(w, input)
           assert(input ~= "bug", "a bug")

@@ -134,6 +134,7 @@ local STEERING = {
 for _, right in ipairs({ "produce", "read" }) do
   describe(("the right %s for a workflow #slow"):format(right), function()
     it("steers nothing at a client, the API or the shell", function()
+      test.expect_error("broken")
       local hub, client, link = start(right .. " workflow.order.>")
       hub:eval("order:start('open', 1, { tenant = 't' }) order:start('stuck', 1, { tenant = 't' })")
       hub:wait_for("order:counts().stuck == 1 and order:counts().waiting == 1")
