@@ -1,5 +1,5 @@
 -- holt.mqtt against a real mosquitto; mosquitto_pub and mosquitto_sub are the other side.
--- Tags: server mqtt asan
+-- Tags: server mqtt http asan
 local holt = require("holt")
 local mock = require("spec.helper.mqtt_mock")
 local mosquitto = require("spec.helper.mosquitto")
@@ -264,6 +264,100 @@ describe("an MQTT client", function()
     end))
     assert(client:publish("again", "1") and client:publish("again", "2"))
     assert.same({ "1", "1", "1", "2", '"again"' }, await(got, 5))
+  end)
+
+  it("runs a handler again after an outage of a database, but not after its refusal of the message", function()
+    test.expect_error("raised")
+    local client <close>, runs = holt.mqtt(broker.url), {}
+    local failures = {
+      { 2, "io" }, { 2, "stalled" }, { 2, "no_memory" },
+      { 2, "remote_error", "25006" }, { 2, "remote_error", "08006" }, { 2, "remote_error", "53100" },
+      { 2, "remote_error", "57P01" }, { 2, "remote_error", "58030" }, { 1, "remote_error", "23505" }, { 1, "remote_error", "22008" },
+      { 2, "remote_error", text = "ERR Error running script: -READONLY You can't write against a read only replica." },
+      { 1, "remote_error", text = "ERR no such ROOM here" },
+      { 1 },
+    }
+    assert(client:subscribe("db", function(payload)
+      local i = tonumber(payload)
+      runs[i] = (runs[i] or 0) + 1
+      if runs[i] == 1 and failures[i][2] then
+        error(holt.errors.new(failures[i][2], "raised " .. (failures[i].text or ""), { sqlstate = failures[i][3] }))
+      end
+    end))
+    for i in ipairs(failures) do
+      assert(client:publish("db", tostring(i)))
+    end
+    assert.same(require("holt.util.lists").pluck(failures, 1), await(runs, #failures))
+  end)
+
+  it("runs a handler again that fails after an HTTP server has asked for a later attempt", function()
+    test.expect_error("raised")
+    local node <close> = holt.node {}
+    local web = node:http { listen = "127.0.0.1:0" }
+    web:get("/:status", function(request)
+      holt.sleep(request.params.status == "200" and 0.05 or 0)
+      return tonumber(request.params.status), "words"
+    end)
+    local function get(status)
+      return assert(holt.http.request(("http://%s/%d"):format(web.address, status)))
+    end
+    local handlers = {
+      { 2, function() assert(get(503).ok, "raised") end },
+      { 2, function() return nil, get(429).body end },
+      { 2, function() return get(502) end },
+      { 2, function() holt.all { function() get(504) end, function() get(200) end } error("raised") end },
+      { 2, function() assert(holt.timeout(PATIENCE, get, 408).ok, "raised") end },
+      { 1, function() assert(get(500).ok, "raised") end },
+      { 1, function() get(503) get(200) error("raised") end },
+      { 1, function() get(503) end },
+      { 1, function() error("raised") end },
+      { 1, function() end },
+    }
+    local client <close>, runs = holt.mqtt(broker.url), {}
+    assert(client:subscribe("http", function(payload)
+      local i = tonumber(payload)
+      runs[i] = (runs[i] or 0) + 1
+      if runs[i] == 1 then
+        return handlers[i][2]()
+      end
+    end))
+    for i in ipairs(handlers) do
+      assert(client:publish("http", tostring(i)))
+    end
+    assert.same(require("holt.util.lists").pluck(handlers, 1), await(runs, #handlers))
+  end)
+
+  it("gets no retained message again in a session that the broker has kept, but in a new one", function()
+    broker:run("pub", "-q", "1", "-r", "-t", "valve", "-m", "open")
+    local kept <close> = holt.mqtt(broker.url, { client_id = "kept", persistent = true })
+    local clean <close> = holt.mqtt(broker.url)
+    local got = { [kept] = {}, [clean] = {} }
+    for client, list in pairs(got) do
+      assert(client:subscribe("valve", function(payload) list[#list + 1] = payload end))
+      await(list, 1)
+    end
+    assert(kept:subscribe("marker", print)) -- Its answer follows the acknowledgement.
+    broker:kill("TERM")
+    broker:restart()
+    assert.same({ "open", "open" }, await(got[clean], 2))
+    broker:run("pub", "-q", "1", "-r", "-t", "end", "-m", "end")
+    assert(kept:subscribe("end", function(payload) table.insert(got[kept], payload) end))
+    assert.same({ "open", "end" }, await(got[kept], 2))
+  end)
+
+  it("subscribes on the next connection if one ends directly after the login", function()
+    local logins = 0
+    local server = mock.start { connect = function(_, _, connection)
+      logins = logins + 1
+      if logins > 1 then
+        return mock.connack(0)
+      end
+      connection:write(mock.connack(0))
+      connection:close()
+    end }
+    local client <close> = holt.mqtt(server.url)
+    assert(client:subscribe("door", print))
+    await(server.sizes.subscribe, 1)
   end)
 
   it("says unknown while the broker is paused, and bounds its buffer while it is away", function()

@@ -17,6 +17,7 @@ local link_tls = require("holt.link.tls")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
 local origins = require("holt.http.origins")
+local outages = require("holt.script.outages")
 local pem = require("holt.util.pem")
 local secret = require("holt.util.secret")
 local syntax = require("holt.http.syntax")
@@ -526,6 +527,7 @@ function M.request(url, opts)
   end
   local response = setmetatable({ status = tonumber(status), ok = status:find("^2") ~= nil, version = version,
     url = settings.CONNECT_TO and url or last_url, headers = headers }, Response)
+  outages.note_response(response.status, call.number, started)
   if not response.ok then
     invoke.note_failed_response(response, ("%s: the response has the status %s"):format(call.label, status), "status")
   end

@@ -36,6 +36,7 @@ local NEWS_SIZE = connection.NEWS_SIZE
 ---@field answered holt.Gate
 ---@field state "noted"|"active"|"leaving"|"closed" `leaving`: it gets the rest of the batch.
 ---@field is_awaited? boolean
+---@field is_granted? boolean The broker has accepted it once, so a session that still has it owes it no retained messages.
 ---@field err? holt.Error
 
 ---@class holt.MqttSubscriber
@@ -128,11 +129,11 @@ function Subscriber:reconcile()
   for _, intake in ipairs(self.intakes) do
     asked[intake] = true
     if not self.asked[intake] and intake.state == "active" then
-      local number, code, text = handle:subscribe(intake.filter, levels[intake.filter], intake.identifier)
+      local number, code, text = handle:subscribe(intake.filter, levels[intake.filter], intake.identifier, intake.is_granted)
       if number then
         self.awaited[number], self.filters[intake.filter] = intake, true
         self.settled[intake.filter] = self.settled[intake.filter] or not has_legacy or nil
-      else
+      elseif not self.connection:failure() then -- After a broken connection, the next one asks again.
         self:report(intake, self.connection:error(code, ("no subscription to %q: %s"):format(intake.filter, text)))
       end
     end
@@ -152,6 +153,7 @@ function Subscriber:confirm(number, code)
     if code < intake.qos then
       core.log("warn", ("%s: the broker grants %q only QoS 0, so messages can be lost"):format(self.settings.place, intake.filter))
     end
+    intake.is_granted = true
     intake.answered:open()
   end
 end

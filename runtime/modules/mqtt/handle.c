@@ -457,12 +457,14 @@ static int l_publish(lua_State *L) {
   return push_queued(L, rc, mid);
 }
 
-/* handle:subscribe(filter, qos, identifier) */
+/* handle:subscribe(filter, qos, identifier, is_renewal): with version 5, a renewal gets the retained messages
+ * only if the session lacks the filter */
 static int l_subscribe(lua_State *L) {
   const struct handle *h = check_handle(L);
   const char *filter = luaL_checkstring(L, 2);
   int qos = (int)luaL_checkinteger(L, 3), mid = 0, rc = 0;
   uint32_t identifier = (uint32_t)luaL_checkinteger(L, 4);
+  int options = h->is_v5 && lua_toboolean(L, 5) ? MQTT_SUB_OPT_SEND_RETAIN_NEW : 0;
   size_t bytes =
       packet_bytes(h, 5 + strlen(filter), h->limits.has_identifiers ? 1 + varint_bytes(identifier) : 0);
   if (bytes > h->limits.packet_bytes) return push_too_large(L, h, bytes);
@@ -473,7 +475,7 @@ static int l_subscribe(lua_State *L) {
   mosquitto_property *properties = NULL;
   if (h->limits.has_identifiers)
     rc = mosquitto_property_add_varint(&properties, MQTT_PROP_SUBSCRIPTION_IDENTIFIER, identifier);
-  if (rc == 0) rc = mosquitto_subscribe_v5(h->mosq, &mid, filter, qos, 0, properties);
+  if (rc == 0) rc = mosquitto_subscribe_v5(h->mosq, &mid, filter, qos, options, properties);
   mosquitto_property_free_all(&properties);
   return push_queued(L, rc, mid);
 }

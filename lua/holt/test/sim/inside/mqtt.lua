@@ -115,8 +115,8 @@ function Handle:publish(topic, payload, qos, retain, origin)
   return queue(self, "publish", { topic = topic, payload = payload, qos = qos, retain = retain or false, origin = origin })
 end
 
-function Handle:subscribe(filter, qos, identifier)
-  return queue(self, "subscribe", filter, qos, identifier)
+function Handle:subscribe(filter, qos, identifier, is_renewal)
+  return queue(self, "subscribe", filter, qos, identifier, self.is_v5 and is_renewal or false)
 end
 
 function Handle:unsubscribe(filter)

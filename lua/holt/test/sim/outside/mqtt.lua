@@ -89,13 +89,14 @@ function verbs.acknowledge(line, receipt)
   line:serve("PUBACK", function() take(line.session.unacknowledged, "receipt", receipt) end)
 end
 
-function verbs.subscribe(line, number, filter, qos, identifier)
+function verbs.subscribe(line, number, filter, qos, identifier, is_renewal)
   local subscription = { session = line.session, filter = filter, pattern = filter:gsub("^%$share/[^/]+/", ""), qos = qos,
     identifier = identifier }
-  verbs.unsubscribe(line, number, filter)
+  local former = take(line.session.subscriptions, "filter", filter)
+  local gets_retained = subscription.pattern == filter and not (former and is_renewal)
   table.insert(line.session.subscriptions, subscription)
   line:send("subscribed", number, qos)
-  for _, message in ipairs(subscription.pattern == filter and line.service.retained or {}) do
+  for _, message in ipairs(gets_retained and line.service.retained or {}) do
     if mapping.covers(filter, message.topic, mapping.MQTT) then
       deliver(subscription, message, RETAINED)
     end
