@@ -43,6 +43,7 @@ local M = {}
 ---@field syntax holt.Syntax
 ---@field place? any Equal for the clients that share their topics; needed where one of them lacks `has_origin`.
 ---@field link? table Its connections, which can outlive a reload. A fake has none.
+---@field uncovered? string Why a message is dropped whose topic the filter does not cover, if the broker can send one.
 ---@field has_origin boolean Its messages carry `origin`, in a header.
 ---Call `deliver` for each message that the filter covers: one at a time, in order, and as work. The subscription is a resource of the
 ---running code's scope, and outlasts broken connections.
@@ -150,8 +151,9 @@ end
 ---@param mappings holt.Mapping[]
 ---@param index integer
 ---@param complete? fun(route: holt.BridgeRoute, name: string)
+---@param uncovered? string The problem of a name that the mapping does not cover.
 ---@return table<string, holt.BridgeRoute>
-local function routes_of(mappings, index, complete)
+local function routes_of(mappings, index, complete, uncovered)
   local count = 0
   return setmetatable({}, {
     __index = function(routes, name)
@@ -163,6 +165,8 @@ local function routes_of(mappings, index, complete)
       end
       if route.to and complete then
         complete(route, name)
+      elseif not to and not problem then
+        route.problem = uncovered
       end
       count = count % ROUTES_MAX + 1
       for known in pairs(count == 1 and routes or {}) do
@@ -211,7 +215,7 @@ local function importer(self, index)
   local is_ours, import, is_raw, unchecked = echoes.by_origin(node), core.node_import, self.codec == CODECS.raw, 0
   local routes = routes_of(self.imports, index, function(route, topic)
     route.source = { bridge = self.broker.kind, topic = topic }
-  end)
+  end, self.broker.uncovered)
   return function(topic, payload, origin, is_retained)
     local route = routes[topic]
     if not route.to then

@@ -28,6 +28,7 @@ function M.of(client)
     syntax = SYNTAX,
     has_origin = true,
     rules = RULES,
+    uncovered = "the imported pattern does not cover it; push consumers of JetStream are not supported",
     subscribe = function(filter, deliver, intake)
       return subscription.open("node:bridge", client, filter, deliver, { queue = intake.options.group, bare_header = ORIGIN }, intake.node)
     end,

@@ -54,6 +54,19 @@ function M.header(headers, name)
   return type(value) == "table" and value[1] or value --[[@as string?]]
 end
 
+---Whether the server has made this message, such as a consumer's heartbeat. Its status line arrives as headers, which a publisher may
+---also set, but only "no responders" comes without a description.
+---@param payload string
+---@param headers table<string, string|string[]>|nil
+---@return boolean
+function M.is_status(payload, headers)
+  local status = payload == "" and M.header(headers, "Status")
+  if not status or not status:find("^%d%d%d$") then
+    return false
+  end
+  return status == "503" or M.header(headers, "Description") ~= nil
+end
+
 ---The error that a reply reports: a service's, or the status with which JetStream answers in place of a message.
 ---@param subject string Of the request.
 ---@param reply holt.NatsMessage

@@ -71,14 +71,27 @@ local function call(bridge, subject, request)
   local ok, result, err = pcall(bridge.node.call, bridge.node, subject, value, limit)
   if not ok then
     return nil, errors.is(result) and result or errors.new("codec", errors.text(result))
-  elseif result == nil and errors.is(err) then
-    return nil, err
+  elseif not result and err ~= nil then
+    return nil, errors.is(err) and err or errors.new("remote_error", errors.text(err))
   end
   local payload, problem = bridge.codec.encode(result)
   if type(payload) ~= "string" then
     return errors.fail("internal", "the reply cannot be encoded: " .. tostring(problem))
   end
   return payload
+end
+
+---Count a message that is no request as dropped, unless it becomes an event. It may be meant for other subscribers, so the log is silent.
+---@param bridge holt.OpenBridge
+---@param subject string
+local function count_plain_message(bridge, subject)
+  for _, import in ipairs(bridge.imports) do
+    if import:translate(subject) then
+      return
+    end
+  end
+  bridge.counts.dropped = bridge.counts.dropped + 1
+  bridge.stats.dropped = bridge.stats.dropped + 1
 end
 
 ---@param bridge holt.OpenBridge
@@ -89,7 +102,14 @@ local function importer(bridge, import)
   return function(_, request)
     local subject, problem = import:translate(request.subject)
     local origin = message.header(request.headers, "Holt-Origin")
-    if not request.reply or config.subject_problem(request.reply) then
+    if message.is_status(request.payload, request.headers) then
+      return
+    elseif not subject and not problem then -- A reply would acknowledge it to its consumer.
+      return bridge:drop("invalid", "the message of topic", request.subject, bridge.broker.uncovered)
+    elseif not request.reply or config.subject_problem(request.reply) then
+      if not (origin and is_ours(origin)) then
+        count_plain_message(bridge, request.subject)
+      end
       return
     elseif (origin and is_ours(origin)) or is_exported(bridge.node, subject) then
       bridge.counts.echoes = bridge.counts.echoes + 1

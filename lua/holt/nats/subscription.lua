@@ -88,11 +88,11 @@ local function handle_all(inlet)
     end
     busy[task] = true
     local outcome, problem
-    if bare_header then
-      outcome, problem = invoke.try(subscription.record, subscription.f, subject, payload, headers and message.header(headers, bare_header))
-    else
+    if not bare_header then
       outcome, problem = invoke.try(subscription.record, subscription.f, payload,
         setmetatable({ subject = subject, payload = payload, reply = reply, headers = headers }, subscription.class))
+    elseif not (headers and message.is_status(payload, headers)) then
+      outcome, problem = invoke.try(subscription.record, subscription.f, subject, payload, headers and message.header(headers, bare_header))
     end
     busy[task] = nil
     if outcome == "raised" then
@@ -311,7 +311,8 @@ local SUBSCRIPTION = scope.kind({
 ---@param client table
 ---@param subject string
 ---@param f function
----@param given table Options of `nats:subscribe`. With `bare_header`, `f` gets the subject, the payload and that header.
+---@param given table Options of `nats:subscribe`. With `bare_header`, `f` gets the subject, the payload and that header, and no
+---status messages.
 ---@param node? holt.Node It also ends when this node closes.
 ---@return holt.NatsSubscription|nil
 ---@return holt.Error? err closed, limit
