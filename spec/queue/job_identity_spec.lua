@@ -58,6 +58,14 @@ describe("an import that stalls", function()
 end)
 
 describe("a client that names no cluster", function()
+  it("uses the cluster that it connects to, also if its script has the option `cluster`", function()
+    local member = test.start { name = "m", script = "node = require('holt').node { cluster = { name = 'shop', members = 1 } }" }
+    local script = "node = require('holt').node { cluster = { client = true } }"
+    local client = test.run(test.write("client.lua", script), { name = "c", client = true, connect = member })
+    client:wait_for("node:ready(0.1)")
+    assert.equal("shop", client:eval("node:status().cluster.name"))
+  end)
+
   it("takes the leases of a member from its start, and writes the same ones", function()
     local member = carry.start("m")
     local WRITE = "return require('holt.objects.lease').write(node, 'queue', 'q', 1, 2)"

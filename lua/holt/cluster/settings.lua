@@ -94,7 +94,7 @@ function M.merge(settings)
   if not settings.client and not (settings.cluster and (settings.cluster_name or settings.client == false)) then
     return
   end
-  local merged = tables.merged(settings.cluster or { name = "" })
+  local merged = tables.merged(settings.cluster or {})
   for _, name in ipairs(settings.client and OF_MEMBERS or {}) do
     merged[name] = nil
   end
@@ -118,6 +118,16 @@ function M.may_listen(settings)
   return not (settings.cluster and settings.cluster.client)
 end
 
+---The name of the cluster. A client without one has "", and uses the cluster that it connects to.
+---@param given? table The option `cluster`.
+---@return string
+local function name_of(given)
+  if given and given.name then
+    return given.name
+  end
+  return given and given.client and "" or "default"
+end
+
 ---What the C side takes.
 ---@param settings table
 ---@return table|nil
@@ -128,6 +138,7 @@ function M.for_core(settings)
   end
   local advertise = settings.advertise
   local own = { address = type(advertise) == "table" and advertise[1] or advertise or "", directory = settings.data or nil }
+  own.name = name_of(given)
   own.barred_version = settings.hold_version and NEWEST_VERSION or nil
   return setmetatable(own, { __index = given })
 end
@@ -145,7 +156,7 @@ function M.attach(node, settings)
     is_client = settings.cluster ~= nil and settings.cluster.client == true,
     stays_learner = settings.cluster ~= nil and settings.cluster.voter == false,
     protects_offline_maps = settings.cluster and settings.cluster.protect_offline_maps, -- If absent, the kind of cluster decides.
-    name = settings.cluster and settings.cluster.name or "default",
+    name = name_of(settings.cluster),
     data = settings.data or nil,
     is_durable = type(settings.data) == "string" and not (settings.cluster and settings.cluster.client),
     voter = settings.cluster and settings.cluster.voter,
