@@ -814,9 +814,12 @@ end)
 
 describe("a schema in an edition of newer protobuf versions", function()
   it("is refused with every version, so that all nodes can read every schema", function()
-    local schema, err = require("holt").schema('edition = "2023"; message A { int32 x = 1; }')
-    assert.is_nil(schema)
-    assert.equal("schema", err.code)
+    for _, comment in ipairs { "", "// the shop\n/* see https://shop.example */\n" } do
+      local schema, err = require("holt").schema(comment .. 'edition = "2023"; message A { int32 x = 1; }')
+      assert.is_nil(schema)
+      assert.equal("schema", err.code)
+      assert.matches("editions are not supported", err.message)
+    end
   end)
 end)
 

@@ -128,10 +128,11 @@ int add(holt_schema *schema, const char *name, const char *text, size_t len, hol
     gpb::compiler::Parser parser;
     parser.RecordErrorsTo(&errors);
     parser.RecordSourceLocationsTo(&source.places);
-    bool ok = parser.Parse(&tokens, &source.proto);
+    /* Schemas travel, and a node with protobuf 3.21 could not read an edition. */
+    bool is_edition = tokens.Next() && tokens.current().text == "edition";
+    bool ok = !is_edition && parser.Parse(&tokens, &source.proto);
     source.proto.set_name(name);
-    if (source.proto.syntax() ==
-        "editions") /* schemas travel, and a node with protobuf 3.21 could not read it */
+    if (is_edition)
       problems.add(name, -1, 0, "editions are not supported; write syntax = \"proto3\" or \"proto2\"");
     if (ok && !problems.any()) return HOLT_SCHEMA_OK;
     if (!problems.any()) problems.add(name, -1, 0, "not a schema");
