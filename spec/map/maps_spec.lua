@@ -43,6 +43,48 @@ describe("a condition on a value", function()
   end)
 end)
 
+describe("a whole float inside a table that is a key", function()
+  cluster.guard(before_each, after_each)
+
+  it("is refused by each read and write, at the script's line", function()
+    local node = cluster.start(1)[1]
+    local seats, key = node:map("seats"), { "hall", { row = 12 / 6 } }
+    assert(seats:set({ "hall", { row = 2 } }, "ada"))
+    local calls = { get = { key }, entry = { key }, set = { key, 1 }, insert = { key, 1 }, update_if = { key, 1, 2 }, remove = { key },
+      update = { key, tostring }, remove_if = { key, 1 }, touch = { key, 1 }, ttl_of = { key }, get_all = { { "a", key } },
+      remove_all = { { key } }, set_all = { { [key] = 1 } }, insert_all = { { [key] = 1 } }, call = { key, 1 }, owner = { key } }
+    for method, arguments in pairs(calls) do
+      local _, err = pcall(function() return (seats[method](seats, table.unpack(arguments))) end)
+      assert.matches("maps_spec.lua:%d+: map:" .. method .. ": the key contains the float 2.0", err)
+    end
+    for method, rest in pairs { get = {}, entry = {}, set = { 1 }, insert = { 1 }, remove = {}, discard = {}, expect = { false } } do
+      local _, err = pcall(node.txn, node, function(t) t[method](t, seats, key, table.unpack(rest)) end)
+      assert.matches("t:" .. method .. ": the key contains the float 2.0", tostring(err), 1, true)
+    end
+    assert.equal(1, seats:size())
+    for _, other in ipairs { { 2.5 }, { 1e300 }, { "\xca\xcb", 202 } } do
+      assert.is_nil(seats:get(other))
+      assert(seats:set(other, 1))
+    end
+  end)
+
+  it("is usable while that key is stored", function()
+    local node, key = cluster.start(1)[1], { "hall", 2.0 }
+    local seats = node:map("seats", { initial = { [key] = 1 } })
+    assert(seats:ready())
+    assert.same({ true, 1 }, { seats:set(key, 2) })
+    assert(seats:update(key, function(n) return n + 1 end))
+    assert(node:txn(function(t) t:set(seats, key, t:get(seats, key) + 1) end))
+    assert.same({ 4 }, { seats:get(key), seats:get({ "hall", 2 }) })
+    local export = seats:export()
+    assert.same({ true, 4 }, { seats:remove(key) })
+    assert.same({}, seats:page({ after = key, limit = 1 }).entries)
+    assert.is_false((pcall(seats.set, seats, key, 5)))
+    assert(seats:import(export))
+    assert.equal(4, seats:get(key))
+  end)
+end)
+
 describe("three processes", function()
   it("share a map: all of its calls, at any member, told on another", function()
     local n1, n2, n3 = start_with("m = node:map('m', { initial = { first = 1 } })")

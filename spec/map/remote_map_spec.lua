@@ -42,6 +42,20 @@ describe("a remote map", function()
     return store
   end
 
+  it("refuses a whole float inside a table that is a key, unless that key is stored", function()
+    local store = table_store()
+    function store.get(key)
+      return key[1] == "old" and "ada" or nil
+    end
+    local seats = cluster.start(1)[1]:remote_map("seats", { store = store })
+    local key = { "new", 2.0 }
+    for method, arguments in pairs { get = { key }, set = { key, 1 }, get_all = { { key } }, set_all = { { [key] = 1 } } } do
+      local _, err = pcall(seats[method], seats, table.unpack(arguments))
+      assert.matches("remote_map:" .. method .. ": the key contains the float 2.0", err, 1, true)
+    end
+    assert.same({ true, "ada" }, { seats:set({ "old", 2.0 }, "bob") })
+  end)
+
   for name, make in pairs({
     ["in Redis"] = function()
       return redis.start().client

@@ -212,6 +212,9 @@ local function class_of(base)
   class.base, class.__index, class.__close = base, class, Offline.close
   class.internal = tables.merged(base.internal, {
     asked_for = asked_for,
+    find_key = function(self, key)
+      return base.internal.find_key(covers(self, key) and self.nearby or self.whole, key)
+    end,
     changed = function(self, type, key, ...)
       if key == nil or not self.prefix or covers(self, object.decoded(self[1], key, true)) then
         base.internal.changed(self, type, key, ...)

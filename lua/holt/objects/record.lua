@@ -53,7 +53,7 @@ end
 ---A field, or nil.
 function Record:get(field, opts, extra)
   if type(self) ~= "table" or not self.kind then
-    object.check_key(self, "get", field)
+    object.check_self(self, "get")
   end
   check_field("get", field)
   options.surplus("record:get", extra)

@@ -9,7 +9,7 @@ local ask, fetch, encode, decode = asking.ask, asking.fetch, asking.encode, aski
 local PAGE = 64 -- entries that are read together
 
 ---@class holt.RemoteMap
-local RemoteMap = {}
+local RemoteMap = { internal = {} }
 
 -- The values of any number of keys, given as bytes, read in steps whose answers fit into the log.
 local function fetch_all(self, method, keys, opts)
@@ -36,6 +36,15 @@ end
 local function read(self, method, opts, f, argument)
   opts = read_options(method, opts)
   return object.conclude(self, opts, f(self, opts, argument))
+end
+
+---@param self holt.RemoteMap
+---@param key any It can be encoded.
+---@return string|false|nil bytes Of the key's value.
+---@return holt.Error? err
+function RemoteMap.internal.find_key(self, key)
+  local found, err = fetch(self, "get", assert(encode(self, { key }, 1)), {})
+  return found and found[1], err
 end
 
 local function read_value(self, opts, key)

@@ -234,7 +234,11 @@ end
 -- Write the entries of a table, in an order that is the same each time.
 local function write_entries(self, verb, given, opts)
   local keys, list = tables.keys(given), {}
-  for i, key in ipairs(keys) do
+  for i = 1, #keys do
+    local key = keys[i]
+    if type(key) == "table" then
+      object.check_key(self, verb .. "_all", key)
+    end
     list[2 * i - 1], list[2 * i] = key, given[key]
   end
   return write_all(self, verb, keys, list, opts)

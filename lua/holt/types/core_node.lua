@@ -151,6 +151,12 @@ function core.node_unserve(node, number) end
 ---@return number
 function core.cap_timeout(seconds) end
 
+---As `cap_timeout`, but nil if the key is a table.
+---@param seconds number
+---@param key any
+---@return number|nil
+function core.plain_key_timeout(seconds, key) end
+
 ---The seconds that the running handler of a request may still wait; nothing if no caller waits for it.
 ---@return number|nil
 function core.caller_time_left() end

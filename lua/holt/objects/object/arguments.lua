@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local kinds = require("holt.objects.object.kinds")
 local options = require("holt.util.options")
+local table_keys = require("holt.objects.object.table_keys")
 
 local M = {}
 
@@ -20,12 +21,18 @@ function M.ms(seconds)
   return math.ceil(math.min(seconds, FAR) * 1000)
 end
 
----Misuse is told at the line of the script that called the method.
-function M.check_key(self, method, key)
+---For the methods that class.finish does not wrap. Misuse is told at the line of the script that called the method.
+function M.check_self(self, method)
   if type(self) ~= "table" or not self.kind then
-    error(("%s is a method: call it with a colon, object:%s(…)"):format(method, method), 3) -- see also class.finish
-  elseif key == nil or key ~= key then
+    error(("%s is a method: call it with a colon, object:%s(…)"):format(method, method), 3)
+  end
+end
+
+function M.check_key(self, method, key)
+  if key == nil or key ~= key then
     error(("%s:%s: the key is %s"):format(self.kind, method, key == nil and "nil" or "not a number (NaN)"), 3)
+  elseif type(key) == "table" then
+    table_keys.check(self, self.kind .. ":" .. method, key)
   end
 end
 
@@ -61,9 +68,12 @@ function M.check_keys(self, method, keys)
   if count ~= most then
     error(("%s:%s: a key in the list is nil"):format(self.kind, method), 3)
   end
-  for place, key in ipairs(keys) do
+  for place = 1, count do
+    local key = keys[place]
     if key ~= key then
       error(("%s:%s: key %d is not a number (NaN)"):format(self.kind, method, place), 3)
+    elseif type(key) == "table" then
+      table_keys.check(self, self.kind .. ":" .. method, key)
     end
   end
 end

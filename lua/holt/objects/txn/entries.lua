@@ -8,6 +8,7 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
 local options = require("holt.util.options")
+local table_keys = require("holt.objects.object.table_keys")
 local write_options = require("holt.objects.write_options")
 
 local Txn = {}
@@ -40,8 +41,10 @@ local function enter_key(t, handle, method, key)
   local draft, place, first = enter(t, handle, method, KEYED)
   if key == nil or key ~= key then
     objects.misuse(method, "the key is %s", key == nil and "nil" or "not a number (NaN)")
+  elseif type(key) == "table" then
+    table_keys.check(first, "t:" .. method, key)
   end
-  return draft, place, box_for(first, key)
+  return draft, place, first.views and box_for(first, key) or first[1]
 end
 
 ---A client whose reads are overtaken again and again, since it reads other keys in each run, takes them from a copy of the object:

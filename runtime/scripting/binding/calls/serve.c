@@ -364,7 +364,13 @@ static int l_cap_timeout(lua_State *L) {
   return 1;
 }
 
-/* share_deadline(task): the two functions above answer in that task as they do in the running one */
+/* plain_key_timeout(seconds, key) -> as cap_timeout | nothing: the key is a table. So `map:set` learns the
+ * type of its key without a further call. */
+static int l_plain_key_timeout(lua_State *L) {
+  return lua_istable(L, 2) ? 0 : l_cap_timeout(L);
+}
+
+/* share_deadline(task): the functions above answer in that task as they do in the running one */
 static int l_share_deadline(lua_State *L) {
   struct holt_task *task = holt__check_live_task(L);
   uint64_t left_ms = caller_left_ms(L);
@@ -537,6 +543,7 @@ void holt__binding_services(lua_State *L) {
                                        {"node_reserve", l_reserve},
                                        {"request_context", l_request_context},
                                        {"cap_timeout", l_cap_timeout},
+                                       {"plain_key_timeout", l_plain_key_timeout},
                                        {"caller_time_left", l_caller_time_left},
                                        {"share_deadline", l_share_deadline},
                                        {NULL, NULL}};

@@ -53,14 +53,15 @@ static bool may_read_at_once(const struct lua_object *object) {
   return member != NULL && holt_freshness_of(member) == HOLT_FRESH;
 }
 
-/* object_get_at_once(box, key) -> value | nil | nil, true: it has declined */
+/* object_get_at_once(box, key) -> value | nil | nil, true: it has declined. It leaves an absent key that is a
+ * table to Lua, which checks it. */
 static int l_object_get_at_once(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   struct holt_item *item;
   struct holt_err err;
   if (may_read_at_once(object) && find_item(L, object, &item, &err) == 0) {
-    if (item == NULL) return 0;
-    if (holt__value_push(L, object, holt_item_value(item), &err) == 0) return 1;
+    if (item == NULL && !lua_istable(L, 2)) return 0;
+    if (item != NULL && holt__value_push(L, object, holt_item_value(item), &err) == 0) return 1;
   }
   lua_pushnil(L);
   lua_pushboolean(L, 1);

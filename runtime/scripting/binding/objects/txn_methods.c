@@ -48,10 +48,11 @@ static bool enter(lua_State *L, struct method_call *call, int index, enum holt_k
   return object >= 0 && call->self->draft.objects[object].handle == call->handle;
 }
 
-/* The same for the map at 2, with a valid key at 3. */
+/* The same for the map at 2, with a valid key at 3. Lua checks a key that is a table. */
 static bool enter_key(lua_State *L, struct method_call *call) {
   int type = lua_type(L, 3);
-  if (type == LUA_TNIL || (type == LUA_TNUMBER && isnan(lua_tonumber(L, 3)))) return false;
+  if (type == LUA_TNIL || type == LUA_TTABLE || (type == LUA_TNUMBER && isnan(lua_tonumber(L, 3))))
+    return false;
   return enter(L, call, 2, HOLT_KIND_MAP);
 }
 
