@@ -230,7 +230,7 @@ describe("a port", function()
     local arguments = { files = test.folder(), websocket = "news", events = "news" }
     for method, argument in pairs(arguments) do
       local web = webs.serve({ api = true })
-      assert.matches("ports_spec.lua:%d+: web:" .. method .. ": .*api_tokens", select(2, pcall(function()
+      assert.matches("port_access_spec.lua:%d+: web:" .. method .. ": .*api_tokens", select(2, pcall(function()
         web[method](web, "/a", argument)
       end)))
       web = webs.serve()
