@@ -141,7 +141,10 @@ end
 for name, method in pairs({ post = "POST", any = "*" }) do
   Web[name] = function(self, path, handler, opts)
     check_self(self, name)
-    local form_origins = options.check_trailing("web:" .. name, opts, FORM_RULES).origins
+    local form_origins
+    if type(opts) == "table" then -- Any other value is surplus, such as a second result of the call that has made the handler.
+      form_origins = options.check("web:" .. name, opts, FORM_RULES).origins
+    end
     add(self, name, method, path, recorded(self, "route", ("%s %s"):format(method, path), handler), form_origins)
     return self
   end
