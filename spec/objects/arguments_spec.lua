@@ -85,7 +85,7 @@ describe("a call of the shared objects", function()
     local held = item.name == "attach" and new_job() or item.name:find("_lock$") and node:lock(fresh())
     local by_name = { f = nothing, body = nothing, name = event or fresh(), text = "0 3 * * *", event = "e", node = "n1", key = "k",
       field = "k", keys = {}, changes = {}, entries = {}, fields = {}, new = { k = 1 }, timeout = PATIENCE, err = "no",
-      options = { id = item.name == "every" and fresh() or nil },
+      options = { id = item.name == "every" and fresh() or nil }, more = {},
       id = "1", ids = { "1" }, lease = held and held:detach(),
       db = item.name == "outbox" and require("holt").postgres("host=/nonexistent dbname=shop"),
       object = node:map("m"), queue = node:queue("q"), counter = node:counter("c"),

@@ -81,7 +81,7 @@ describe("the kinds of handlers", function()
   for _, resource in ipairs(lists.keys(HANDLERS)) do
     for kind, code in pairs(HANDLERS[resource]) do
       it(("count calls and errors: %s of %s%s"):format(kind, resource, SERVERS[resource] and " #server" or ""), function()
-        test.expect_error("a bug")
+        test.expect_error("a bug", { optional = kind == "service" }) -- For the kit, a service's error without a place is a refusal.
         local url = ""
         if SERVERS[resource] then
           local servers = require("spec.helper." .. SERVERS[resource])
