@@ -72,7 +72,7 @@ local ANSWERS = {
     ["local"] = { 401, 401, 401 }, proxy = { 403, 403, 401 }, token = { 403, 403, 401 }, api_token = { OPEN, OPEN, OPEN },
   },
   ["api_tokens, insecure"] = {
-    ["local"] = { OPEN, 401, 401 }, proxy = { OPEN, 401, 401 }, token = { OPEN, 401, 401 }, api_token = { OPEN, OPEN, OPEN },
+    ["local"] = { 401, 401, 401 }, proxy = { 401, 401, 401 }, token = { 401, 401, 401 }, api_token = { OPEN, OPEN, OPEN },
   },
   ["api_tokens, insecure, routes"] = {
     ["local"] = { 401, 401, 401 }, proxy = { 401, 401, 401 }, token = { 401, 401, 401 }, api_token = { OPEN, OPEN, OPEN },
@@ -223,6 +223,14 @@ describe("a port", function()
       for _, request in ipairs(requests) do
         assert.equal(401, answers[request].status, request)
       end
+    end)
+  end)
+
+  it("with insecure and api_tokens logs once that a scrape has no token", function()
+    simulate(function(s)
+      assert.equal("yes", s:eval("n1", "open(...)", options_of("outside_insecure", "api_tokens", "monitor"), false))
+      s:eval("n1", "ask(...)", CALLERS[1].head, { "GET /metrics", "GET /metrics" })
+      assert.equal(1, select(2, s:output("n1"):gsub("give Prometheus one of api_tokens", "")))
     end)
   end)
 

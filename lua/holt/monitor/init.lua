@@ -109,10 +109,22 @@ function M.routes(node, settings, own_routes)
       return privacy.ALL
     end
     local token = find_token(secret_of(request), true)
-    if not token and (needs_token or own_routes:has_routes()) then
-      return nil, 401, "this needs a token of the API (api_tokens), as a bearer or as the password of any user", CHALLENGE
+    if token then
+      return token.rules
     end
-    return token and token.rules or privacy.NOTHING
+    local admits_strangers = is_for_any_origin or own_routes:has_routes()
+    if not needs_token and not admits_strangers then
+      return privacy.NOTHING
+    end
+    return nil, 401, "this needs a token of the API (api_tokens), as a bearer or as the password of any user", CHALLENGE
+  end
+  -- A Prometheus without a token would otherwise go blind without a line in this node's log.
+  local has_refused_scrape = false
+  local function note_refused_scrape()
+    if is_for_any_origin and not has_refused_scrape then
+      has_refused_scrape = true
+      core.log("warn", node.name .. ": a request for /metrics has no valid token; give Prometheus one of api_tokens. This is logged once")
+    end
   end
   local routes = settings.dashboard and require("holt.monitor.dashboard")(node, settings.dashboard_actions) or {}
   routes["/metrics"] = function(_, rules)
@@ -125,6 +137,9 @@ function M.routes(node, settings, own_routes)
     routes[path] = function(request)
       local rules, status, text, headers = admit(request, path:find("^/dashboard"))
       if not rules then
+        if path == "/metrics" then
+          note_refused_scrape()
+        end
         return responses.refusal(status, text, headers)
       end
       return handler(request, rules)
