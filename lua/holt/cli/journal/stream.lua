@@ -121,7 +121,7 @@ end
 
 local write ---@type fun(line: string): boolean
 
----Print what a reader gives. An entry that cannot be printed makes the exit code 1.
+---Print what a reader gives. An entry that cannot be printed makes the exit code 1, unless `--skip` has given it up.
 ---@param reader holt.Reader|fun(): holt.Entry|nil
 ---@param values table
 ---@param outcome holt.JournalOutcome
@@ -132,7 +132,9 @@ function M.print(reader, values, outcome, progress)
   for _, entry, problem in open.entries(reader) do
     if problem then
       term.say("%s", open.problem_text(problem))
-      outcome.exit = 1
+      if problem.position > (values.skip or 0) then
+        outcome.exit = 1
+      end
     else
       local line, err = lines.of_entry(entry, values.meta)
       if not line then
