@@ -40,6 +40,18 @@ describe("a visitor of a script's routes", function()
     assert.equal(2, #logged("warn", "visitors_spec.lua:%d+: .*return true to continue, or false to refuse"))
   end)
 
+  it("gets 500 for a count or a null in place of a status, and the error shows how to send that value", function()
+    local web, node = webs.serve()
+    local messages = {}
+    node.events:on("error", function(err) table.insert(messages, tostring(err)) end)
+    web:get("/count", function() return 1 end):get("/null", function() return holt.null end)
+    web:get("/mended/count", function() return 200, 1 end):get("/mended/null", function() return 200, holt.null end)
+    assert.same({ 500, 500 }, { request(web.url .. "/count").status, request(web.url .. "/null").status })
+    assert.matches("it returned 1; .*return 200, value", messages[1])
+    assert.matches("it returned holt%.null; .*return 200, value", messages[2])
+    assert.same({ "1", "null" }, { request(web.url .. "/mended/count").body, request(web.url .. "/mended/null").body })
+  end)
+
   it("gets the code of an error of holt, and the log gets its text", function()
     local web, node = webs.serve(nil, { cluster = { members = 1 } })
     local gone = webs.serve()
@@ -136,6 +148,7 @@ describe("a visitor of a script's routes", function()
       assert.same({ case[1], case[1] == 204 and 1 or 0 }, { status, runs }, "case " .. i)
     end
     assert.equal(3, #logged("warn", "visitors_spec.lua:%d+: .*option origins"))
+    assert.equal(2, #logged("warn", "%(Origin: https://other%.example%).*with its scheme"))
     local socket_url = web.url:gsub("^http", "ws") .. "/socket"
     local _, err = holt.http.websocket(socket_url, { proxy = "", headers = { Origin = "https://bank.example" } })
     assert.equal(403, err.status)

@@ -6,6 +6,7 @@ local term = require("holt.cli.lib.term")
 
 local MODULES = { init = "holt.cli.keys.create", issue = "holt.cli.keys.issue", renew = "holt.cli.keys.renew",
   revoke = "holt.cli.keys.revoke", show = "holt.cli.keys.show" }
+local GUESSES = { list = "show", ls = "show" } -- Other tools have these words for a verb.
 
 local examples = {
   { "holt keys init", "create a certificate authority in the directory keys" },
@@ -43,7 +44,8 @@ end
 
 function verb.run(values, arguments)
   local code = objects.run(values, arguments)
-  local near = code ~= 0 and not values.node and arguments[1] and options.nearest(arguments[1], lists.keys(MODULES))
+  local word = code ~= 0 and not values.node and arguments[1]
+  local near = word and (GUESSES[word] or options.nearest(word, lists.keys(MODULES)))
   if near then
     term.say("for certificates, did you mean: holt keys %s", near)
   end

@@ -16,6 +16,7 @@ local REASONS = {
   [429] = "Too Many Requests", [431] = "Request Header Fields Too Large", [500] = "Internal Server Error", [501] = "Not Implemented",
   [502] = "Bad Gateway", [503] = "Service Unavailable", [504] = "Gateway Timeout", [505] = "HTTP Version Not Supported",
 }
+local NO_STATUS = "a handler must return a status from 200 to 599 first, but it returned %s; to send a value, write: return 200, value"
 local DAYS = { "Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat" } -- os.date would follow the locale
 local MONTHS = { "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec" }
 local JSON, TEXT = "Content-Type: application/json\r\n", "Content-Type: text/plain; charset=utf-8\r\n"
@@ -104,7 +105,7 @@ end
 ---@return integer? length Of a streamed body, if the headers tell it.
 function M.encode(status, body, headers)
   if math.type(status) ~= "integer" or status < 200 or status > 599 then
-    error(("a handler must return a status from 200 to 599 first, as in: return 200, { … }; got %s"):format(tostring(status)), 0)
+    error(NO_STATUS:format(status == json.null and "holt.null" or tostring(status)), 0)
   end
   local class = getmetatable(body)
   if type(class) == "table" and class.__name == "holt.response" then

@@ -64,7 +64,8 @@ local OPEN_API = "visitors of this route could use the API on its port; give the
 local OPEN_MONITOR = "visitors of this route could read the node's state on its port; set a token (HOLT_HTTP_TOKEN), "
   .. "or move monitor and dashboard to --http"
 local NIL_FILTER = "web:before: this filter has returned nil, so the request got 403; return true to continue, or false to refuse"
-local FOREIGN_FORM = "a POST from a page of another site got 403; to accept the forms of %s, give the route the option origins"
+local FOREIGN_FORM = "a POST from a page of another site (Origin: %s) got 403; to accept a site's forms, list it in the route's "
+  .. 'option origins, with its scheme: "https://pay.example"'
 local ORIGIN_SHOWN = 200 -- bytes
 local LAST_ANSWERS = 0.2 -- seconds for the answers to requests that a drain has canceled
 local BUSY = { reading = true, handling = true, sending = true }

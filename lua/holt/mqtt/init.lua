@@ -92,7 +92,8 @@ end
 function Client:publish(topic, payload, given)
   core.note_send("mqtt:publish")
   check_topic("mqtt:publish", topic, false)
-  refuse_if("mqtt:publish", type(payload) ~= "string" and "the payload must be a string; encode a table with holt.json.encode")
+  refuse_if("mqtt:publish", type(payload) ~= "string"
+    and ("the payload must be a string, got %s; holt.json.encode makes one"):format(type(payload)))
   local opts, out = options.check("mqtt:publish", given, PUBLISH_RULES), self.link.publisher
   if self.is_closed then
     return counted(self, nil)
