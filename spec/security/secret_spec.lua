@@ -70,6 +70,7 @@ describe("a shared secret", function()
   it("keeps a node with `insecure` from starting if it is empty, and the node has no other", function()
     local empty = { HOLT_SECRET = "" }
     assert.matches("HOLT_SECRET is empty", refusal("", empty, "--insecure"))
+    assert.matches("HOLT_SECRET is empty", refusal("listen = '127.0.0.1:0'", empty, "--insecure"))
     assert.matches("option 'secret' is empty", refusal("secret = '', insecure = true"))
     assert.matches("option 'cluster.secret' is empty", refusal("cluster = { members = 1, secret = '' }, insecure = true"))
     assert.matches("--secret-file is empty", refusal("insecure = true", nil, "--secret-file", nodes.write("secret", "\n")), 1, true)

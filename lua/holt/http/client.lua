@@ -412,7 +412,8 @@ local LEAVES_TLS = ", where the body or the headers would travel without TLS; "
 
 -- Follow a redirect as browsers do, unless that would lose a POST or send content without TLS.
 local function follow(call, method, status, from, to, opts)
-  local again, is_same_site = tables.merged(opts), origin_of(from) == origin_of(to)
+  local again = tables.merged(opts)
+  local is_same_site = origin_of(from) == origin_of(to)
   local drops_body = status == "303" and method ~= "HEAD"
   if method == "POST" and (status == "301" or status == "302") then
     return refuse_redirect(call, "protocol", status, to, MOVED_POST)

@@ -292,17 +292,20 @@ end
 ---@return true|nil ok
 ---@return holt.Error? err
 local function write_lists(directory, text)
-  if not paths.exists(directory) then -- A node outside a cluster has not made it.
+  local path = directory .. "/" .. SAVED_LISTS
+  if paths.read(path) == text then
+    return true
+  elseif not paths.exists(directory) then -- A node outside a cluster has not made it.
     local folder, err = core.keys_folder(directory)
     if not folder then
       return nil, err
     end
     folder:close()
   end
-  return require("holt.file").write(directory .. "/" .. SAVED_LISTS, text)
+  return require("holt.file").write(path, text)
 end
 
----Save the lists in force for the next start. A failure is tried again at the next look.
+---Save the lists in force for the next start. After a failure, the next check of the key files tries again.
 ---@param node holt.Node
 ---@param directory string
 local function save_lists(node, directory)
@@ -312,10 +315,7 @@ local function save_lists(node, directory)
     return
   end
   local text = revocations.public_part(keys)
-  local is_saved, err = paths.read(directory .. "/" .. SAVED_LISTS) == text, nil
-  if not is_saved then
-    is_saved, err = write_lists(directory, text)
-  end
+  local is_saved, err = write_lists(directory, text)
   if is_saved then
     files.saved = keys
   elseif log_limit.is_due(files, "save", DAY) then

@@ -3,7 +3,8 @@
 --
 -- - The node's token (HOLT_HTTP_TOKEN), or without one the request's origin, decides who is answered.
 -- - A port that has only the tokens of the API shows each request what its token may read. Its dashboard needs one of them.
--- - Beside routes of the script, only the probes answer without a token: a proxy can make that port's visitors look local.
+-- - With `insecure`, such a port answers any address, so only the probes answer without a token.
+-- - The same holds beside routes of the script, because a proxy can make that port's visitors look local.
 -- @module holt.monitor
 local base64 = require("holt.base64")
 local core = require("holt.core")
@@ -112,8 +113,8 @@ function M.routes(node, settings, own_routes)
     if token then
       return token.rules
     end
-    local admits_strangers = is_for_any_origin or own_routes:has_routes()
-    if not needs_token and not admits_strangers then
+    local may_be_stranger = is_for_any_origin or own_routes:has_routes()
+    if not needs_token and not may_be_stranger then
       return privacy.NOTHING
     end
     return nil, 401, "this needs a token of the API (api_tokens), as a bearer or as the password of any user", CHALLENGE

@@ -175,9 +175,11 @@ local function settings_problem(settings, origins)
     return "option 'name' is an empty text: name the node, or leave it out for a random one"
   end
   local empty = secret.empty_place(settings, origins, config.has_empty_secret())
-  local takes_plain_links = settings.insecure and (not settings.keys or settings.accept_plain)
-  if empty and takes_plain_links and not core.is_simulated then -- A simulation forces `insecure`.
-    return ("%s is empty, so with 'insecure' any host could link with this node; give the secret, or do not set it"):format(empty)
+  -- The addresses decide nothing, because the script can listen or connect later. A simulation forces `insecure`.
+  local allows_plain_links = not settings.keys or settings.accept_plain
+  local depends_on_secret = settings.insecure and allows_plain_links
+  if empty and depends_on_secret and not core.is_simulated then
+    return ("%s is empty, so with 'insecure' nothing would authenticate this node's links; give the secret, or do not set it"):format(empty)
   end
   for _, option in ipairs({ "name", "channel", "data" }) do
     if settings[option] and settings[option]:find("\0", 1, true) then

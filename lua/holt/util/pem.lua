@@ -54,7 +54,7 @@ function M.decode(bytes, path)
   return text
 end
 
--- A sequence of DER begins with the byte 0x30, and one that says how many bytes its length has. No text in UTF-8 begins so.
+-- A list in DER begins with the byte 0x30. The next byte is 0x80 plus the size of the length field, which no text in UTF-8 has there.
 local DER_HEAD = "^\x30([\x81-\x84])"
 
 ---As `decode`, for a file of revocation lists. It may also be in DER, and is then converted. `core.keys_read` checks the contents.
@@ -66,7 +66,8 @@ function M.decode_lists(bytes, path)
   if not bytes:find(DER_HEAD) then
     return M.decode(bytes, path)
   end
-  local blocks, at = {}, 1
+  local blocks = {}
+  local at = 1
   while at <= #bytes do
     local width = bytes:match(DER_HEAD, at)
     local is_whole, _, behind = pcall(string.unpack, (">xxs%d"):format(width and width:byte() - 0x80 or 1), bytes, at)

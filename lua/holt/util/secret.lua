@@ -104,7 +104,7 @@ function M.read(kind, from)
   return text
 end
 
----A node's secret is the option `secret`, or `secret` of the option `cluster`: the one that was said at the stronger place counts.
+---Whether a node's secret is `cluster.secret`, and not the option `secret`. If both are set, the source with higher precedence wins.
 ---@param settings table
 ---@param origins table<string, string>
 ---@return boolean
@@ -121,16 +121,20 @@ end
 ---@param is_variable_empty boolean
 ---@return string|nil
 function M.empty_place(settings, origins, is_variable_empty)
-  local text, place = settings.secret, "the option 'secret'"
+  local text = settings.secret
+  local place = "the option 'secret'"
   if is_in_cluster(settings, origins) then
-    text, place = settings.cluster.secret, "the option 'cluster.secret'"
+    text = settings.cluster.secret
+    place = "the option 'cluster.secret'"
   elseif origins.secret == "flags" then
     place = "the file of --secret-file"
   end
   if text == "" then
     return place
+  elseif not text and is_variable_empty then
+    return "HOLT_SECRET"
   end
-  return not text and is_variable_empty and "HOLT_SECRET" or nil
+  return nil
 end
 
 ---Take the secret out of a node's settings.

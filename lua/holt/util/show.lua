@@ -53,12 +53,15 @@ local COLOUR_NUMBERS = { [2] = 3, [5] = 1 } -- by mode
 ---@param attributes string
 ---@return string
 local function visible_sequence(attributes)
-  local given, kept, at = {}, {}, 1
+  local given = {}
   for number in (attributes .. ";"):gmatch("(%d*);") do
     given[#given + 1] = number
   end
+  local kept = {}
+  local at = 1
   while at <= #given do
-    local attribute, last = tonumber(given[at]), at
+    local attribute = tonumber(given[at])
+    local last = at
     if TAKES_COLOUR[attribute] then
       local count = COLOUR_NUMBERS[tonumber(given[at + 1] or "")]
       if not count then

@@ -78,13 +78,13 @@ end
 local function transfer_entry(request)
   if request.action == "write" then
     return { operation = "import", object = request.name }
-  elseif request.action == "view" and not request.is_for_import then
+  elseif request.action == "view" and not request.is_for_import then -- Every view is an export, unless `holt import` marks it.
     return { operation = "export", object = request.name }
   end
   return backup_entry(request)
 end
 
----An export that may not read one of the objects that it names ends at their list, before any view. Each of them gets a line.
+---Audit each object that a refused export has named. Such an export fails when it lists them, so it opens no view that would be audited.
 ---@param call holt.api.Call
 ---@param names64 string[]
 local function audit_refused_export(call, names64)

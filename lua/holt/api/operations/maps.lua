@@ -99,8 +99,9 @@ local function write(call, request)
   return { revision = revision, old = old }
 end
 
--- Keys ascend as integers, texts, then all others. So the two ends of that order show whether a map has only texts.
-local BEHIND_TEXTS = "\x80" -- in MessagePack, the least encoding of those others
+-- A map orders its integer keys first, then its texts, then all other keys. So it has only texts if its first key is one, and no key
+-- follows the texts.
+local BEHIND_TEXTS = "\x80" -- The MessagePack encoding of each key behind the texts begins with this byte or a higher one.
 local ENDS = { { limit = 1 }, { limit = 1, after = BEHIND_TEXTS } }
 
 ---Refuse a list that would pass for the whole map, although it leaves keys out.
