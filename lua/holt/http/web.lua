@@ -72,7 +72,7 @@ local BUSY = { reading = true, handling = true, sending = true }
 
 local servers = setmetatable({}, { __mode = "k" }) -- node -> its servers, as a set
 
--- The script's routes, by their handlers, which pass from one server to the next with a kept module.
+-- The script's routes, by handler. No server owns this table, because a reload moves the routes of a kept module to the new server.
 local script_routes = setmetatable({}, { __mode = "k" }) ---@type table<function, { place: string, origins?: string[] }>
 
 local function setting(node, name)
@@ -122,9 +122,10 @@ local function recorded(self, kind, name, f)
 end
 
 local function add(self, name, method, path, handler, form_origins)
-  local problem = type(handler) ~= "function" and "the handler must be a function, got " .. type(handler)
-    or self.settings.route_problem
-    or self.routes:add(method, path, handler)
+  if type(handler) ~= "function" then
+    error(("web:%s: the handler must be a function, got %s"):format(name, type(handler)), 3)
+  end
+  local problem = self.settings.route_problem or self.routes:add(method, path, handler)
   if problem then
     error(("web:%s: %s"):format(name, problem), 3)
   end
@@ -361,7 +362,7 @@ local function key_files_of(node, given)
   return { given.certificate or error("node:http: option 'tls' needs a certificate", 3), given.key }
 end
 
--- What a server lacks to be open to other machines; nil: nothing. With `insecure`, the tokens of the API may guard the monitor too.
+-- Why a server must not listen beyond loopback, as the end of a message, or nil. With `insecure`, API tokens may guard the monitor too.
 local function lack_of(settings)
   local has_monitor_token = settings.token or settings.insecure and settings.api_tokens
   if not settings.tls and not settings.insecure then
@@ -373,7 +374,7 @@ local function lack_of(settings)
   end
 end
 
--- Why a server takes no routes of the script; nil: it does. Routes are made for visitors, and a proxy can make those look local.
+-- Why the script must not add routes to a server, or nil. Routes bring visitors to the port, and a proxy can make them look local.
 local function route_problem_of(settings, given)
   if settings.api_tokens then
     return nil
