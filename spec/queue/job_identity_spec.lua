@@ -66,6 +66,19 @@ describe("a client that names no cluster", function()
     assert.equal("shop", client:eval("node:status().cluster.name"))
   end)
 
+  it("refuses a cluster of another name that replaces its first one", function()
+    local SCRIPT = "node = require('holt').node { cluster = { name = %q, members = 1, client_timeout = 1 } }"
+    local member = test.start { name = "m", script = SCRIPT:format("shop") }
+    local script = "node = require('holt').node { cluster = { client = true } }"
+    local client = test.run(test.write("client.lua", script), { name = "c", client = true, connect = member })
+    client:wait_for("node:ready(0.1)")
+    local address = member:address()
+    member:stop()
+    test.start { name = "m", listen = address, script = SCRIPT:format("staging") }
+    client:wait_for("tostring(node:status().cluster.problem):find('does not serve this client')")
+    assert.equal("shop", client:eval("node:status().cluster.name"))
+  end)
+
   it("takes the leases of a member from its start, and writes the same ones", function()
     local member = carry.start("m")
     local WRITE = "return require('holt.objects.lease').write(node, 'queue', 'q', 1, 2)"

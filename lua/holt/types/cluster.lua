@@ -8,6 +8,7 @@ local Node = {}
 ---The option `cluster` of `holt.node`. It needs `members`, `join` or `client`.
 ---@class holt.ClusterOptions
 ---Nodes with different cluster names stay linked, but do not form a cluster; both sides say so.
+---A client without a name takes that of the first cluster that it connects to, and keeps it until it restarts.
 ---@field name? string Default "default".
 ---@field members? integer The number of new nodes that bootstrap the cluster.
 ---@field join? string|string[] Join the cluster whose members listen at these addresses. Works beside `members` and `connect`.

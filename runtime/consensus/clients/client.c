@@ -99,7 +99,7 @@ static void change_cluster(struct holt_client *c, uint64_t id) {
       is_back ? "member '%s' is of the cluster '%s' that this client had lost; the client returns to it"
               : "member '%s' is of a new cluster '%s', which was restored or has lost its state; this client "
                 "goes on with it",
-      holt_link_name(c->channel.link), c->name);
+      holt_link_name(c->channel.link), c->told_name);
   holt_cluster_tell_error(c->end.cluster, HOLT_CLUSTER_ERROR, &err);
   holt__history_forget(c);
   if (holt_cluster_ids_are_related(id, c->cluster_id))
@@ -276,7 +276,8 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
   holt_link_hold(link, c->cluster_id != 0 && tag != 0 && tag != holt_tag_of(c->cluster_id));
   enter(c, HOLT__GREETING);
   struct holt_writer *out = holt__to_member(c, HOLT__C_HELLO);
-  holt_write_text8(out, c->name);
+  /* A client without a name keeps to that of its first cluster, so the members of any other refuse it. */
+  holt_write_text8(out, c->name[0] != '\0' ? c->name : c->told_name);
   holt_write_u64(out, c->cluster_id);
   holt_write_u64(out, c->seen);
   holt_write_u64(out, c->session);
