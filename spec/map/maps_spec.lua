@@ -68,10 +68,37 @@ describe("a whole float inside a table that is a key", function()
     end
   end)
 
+  it("is refused in `initial`", function()
+    local seats = cluster.start(1)[1]:map("seats", { initial = { [{ "hall", 2.0 }] = 1 } })
+    local _, err = seats:ready()
+    assert.equal("codec", err.code)
+    assert.matches("the key contains the float 2.0", err.message, 1, true)
+    assert.equal(0, seats:size())
+  end)
+
+  it("fails as any other key does while the cluster cannot answer", function()
+    local node <close> = require("holt").node { cluster = { members = 3 }, listen = "127.0.0.1:0" }
+    local seats = node:map("seats", { request_timeout = 0.01 })
+    local key = { "hall", 2.0 }
+    local TRY = { try = true }
+    local calls = { get = { key, TRY }, entry = { key, TRY }, ttl_of = { key, TRY }, get_all = { { key }, TRY }, owner = { key, TRY },
+      set = { key, 1 }, insert = { key, 1 }, update_if = { key, 1, 2 }, remove = { key }, update = { key, tostring }, call = { key, 1 },
+      remove_if = { key, 1 }, touch = { key, 1 }, remove_all = { { key } }, set_all = { { [key] = 1 } }, insert_all = { { [key] = 1 } } }
+    for method, arguments in pairs(calls) do
+      local result, err = seats[method](seats, table.unpack(arguments))
+      assert.is_nil(result, method)
+      assert.is_true(require("holt").errors.is_transient(err), method)
+    end
+    assert.is_false((pcall(seats.get, seats, key)))
+  end)
+
   it("is usable while that key is stored", function()
     local node, key = cluster.start(1)[1], { "hall", 2.0 }
-    local seats = node:map("seats", { initial = { [key] = 1 } })
+    assert(node:map("seats"):import({ kind = "map", entries = { { key, 1 } } }))
+    assert(node:map("seats"):close())
+    local seats = node:map("seats", { initial = { [key] = 9 } })
     assert(seats:ready())
+    assert(seats:set(key, 1))
     assert.same({ true, 1 }, { seats:set(key, 2) })
     assert(seats:update(key, function(n) return n + 1 end))
     assert(node:txn(function(t) t:set(seats, key, t:get(seats, key) + 1) end))

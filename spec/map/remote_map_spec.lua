@@ -42,6 +42,19 @@ describe("a remote map", function()
     return store
   end
 
+  it("returns the error of an outage that hides whether a key with a whole float is stored", function()
+    local store = table_store()
+    function store.get()
+      require("holt").sleep(0.5)
+    end
+    local seats = cluster.start(1)[1]:remote_map("seats", { store = store, request_timeout = 0.02 })
+    local key = { "hall", 2.0 }
+    for method, arguments in pairs { get = { key, { try = true } }, set = { key, 1 }, set_all = { { [key] = 1 } } } do
+      local _, err = seats[method](seats, table.unpack(arguments))
+      assert.equal("timeout", err.code, method)
+    end
+  end)
+
   it("refuses a whole float inside a table that is a key, unless that key is stored", function()
     local store = table_store()
     function store.get(key)

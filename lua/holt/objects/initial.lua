@@ -5,8 +5,10 @@
 -- - A queue needs no mark: the number of its next job is 0 only until its first job, and outlasts a clear and an export.
 -- @module holt.objects.initial
 local core = require("holt.core")
+local errors = require("holt.errors")
 local object = require("holt.objects.object")
 local quota = require("holt.cluster.quota")
+local table_keys = require("holt.objects.object.table_keys")
 
 local M = {}
 
@@ -101,6 +103,14 @@ local function set_entries(self, entries, keys)
     return nil, problem
   end
   for i, entry in ipairs(entries) do
+    if type(entry.key) == "table" then
+      local refusal, outage = table_keys.problem(self, entry.key)
+      if refusal then
+        return errors.fail("codec", refusal)
+      elseif outage then
+        return nil, outage
+      end
+    end
     if old[keys[i]] then
       list[i] = { op = OP.mark_initial, key = entry.key }
     else

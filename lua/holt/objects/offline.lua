@@ -90,7 +90,10 @@ for _, method in ipairs({ "pairs", "keys", "values", "page" }) do
 end
 
 function Offline:get_all(keys, opts)
-  object.check_keys(self, "get_all", keys)
+  local outage = object.check_keys(self, "get_all", keys)
+  if outage then
+    return object.fail_read(self, "get_all", opts, outage)
+  end
   for _, key in ipairs(keys) do
     if not covers(self, key) then
       return self.whole:get_all(keys, opts)

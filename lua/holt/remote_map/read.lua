@@ -63,7 +63,10 @@ end
 
 ---The value of a key, or nil; it reflects every earlier write.
 function RemoteMap:get(key, opts)
-  object.check_key(self, "get", key)
+  local outage = object.check_key(self, "get", key)
+  if outage then
+    return object.fail_read(self, "get", opts, outage)
+  end
   return read(self, "get", opts, read_value, key)
 end
 
@@ -86,7 +89,10 @@ end
 
 ---The values of the keys that exist, by key.
 function RemoteMap:get_all(keys, opts)
-  object.check_keys(self, "get_all", keys)
+  local outage = object.check_keys(self, "get_all", keys)
+  if outage then
+    return object.fail_read(self, "get_all", opts, outage)
+  end
   return read(self, "get_all", opts, read_values, keys)
 end
 

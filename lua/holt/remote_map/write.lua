@@ -33,21 +33,30 @@ end
 
 ---Set the value of a key: true and the previous value.
 function RemoteMap:set(key, value, opts)
-  object.check_key(self, "set", key)
+  local outage = object.check_key(self, "set", key)
+  if outage then
+    return nil, outage
+  end
   object.check_value(self, "set", value)
   return write(self, "set", { key, value }, opts)
 end
 
 ---Set the value if the key does not exist: true, or false and the present value.
 function RemoteMap:insert(key, value, opts)
-  object.check_key(self, "insert", key)
+  local outage = object.check_key(self, "insert", key)
+  if outage then
+    return nil, outage
+  end
   object.check_value(self, "insert", value)
   return invoke.answer(write(self, "insert", { key, value }, opts))
 end
 
 ---Remove a key: true and the previous value, or false.
 function RemoteMap:remove(key, opts)
-  object.check_key(self, "remove", key)
+  local outage = object.check_key(self, "remove", key)
+  if outage then
+    return nil, outage
+  end
   return write(self, "remove", { key }, opts)
 end
 
@@ -100,7 +109,10 @@ end
 
 ---Set the value if the present one equals `expected`: true, or false and the present value.
 function RemoteMap:update_if(key, value, expected, opts)
-  object.check_key(self, "update_if", key)
+  local outage = object.check_key(self, "update_if", key)
+  if outage then
+    return nil, outage
+  end
   object.check_value(self, "update_if", value)
   object.check_value(self, "update_if", expected, "expected value")
   return invoke.answer(write_if(self, "update_if", { key, value }, expected, opts))
@@ -108,7 +120,10 @@ end
 
 ---Remove the key if its value equals `expected`: true, or false and the present value.
 function RemoteMap:remove_if(key, expected, opts)
-  object.check_key(self, "remove_if", key)
+  local outage = object.check_key(self, "remove_if", key)
+  if outage then
+    return nil, outage
+  end
   object.check_value(self, "remove_if", expected, "expected value")
   return invoke.answer(write_if(self, "remove_if", { key }, expected, opts))
 end
@@ -167,7 +182,10 @@ end
 
 ---Replace a value by what `f` makes of it, atomically: true and the new value.
 function RemoteMap:update(key, f, opts)
-  object.check_key(self, "update", key)
+  local outage = object.check_key(self, "update", key)
+  if outage then
+    return nil, outage
+  end
   return updates.run(self, key, f, options.check("remote_map:update", opts, object.WRITE_RULES), update_in_store)
 end
 
@@ -237,7 +255,10 @@ local function write_entries(self, verb, given, opts)
   for i = 1, #keys do
     local key = keys[i]
     if type(key) == "table" then
-      object.check_key(self, verb .. "_all", key)
+      local outage = object.check_key(self, verb .. "_all", key)
+      if outage then
+        return nil, outage
+      end
     end
     list[2 * i - 1], list[2 * i] = key, given[key]
   end
@@ -258,7 +279,10 @@ end
 
 ---Remove several keys: true and the previous values by key.
 function RemoteMap:remove_all(keys, opts)
-  object.check_keys(self, "remove_all", keys)
+  local outage = object.check_keys(self, "remove_all", keys)
+  if outage then
+    return nil, outage
+  end
   return write_all(self, "remove", keys, keys, opts)
 end
 

@@ -21,18 +21,19 @@ function M.ms(seconds)
   return math.ceil(math.min(seconds, FAR) * 1000)
 end
 
----For the methods that class.finish does not wrap. Misuse is told at the line of the script that called the method.
+---For the methods that class.finish does not wrap. It raises at the line of the script that called the method.
 function M.check_self(self, method)
   if type(self) ~= "table" or not self.kind then
     error(("%s is a method: call it with a colon, object:%s(…)"):format(method, method), 3)
   end
 end
 
+---@return holt.Error|nil outage See `table_keys.check`.
 function M.check_key(self, method, key)
   if key == nil or key ~= key then
     error(("%s:%s: the key is %s"):format(self.kind, method, key == nil and "nil" or "not a number (NaN)"), 3)
   elseif type(key) == "table" then
-    table_keys.check(self, self.kind .. ":" .. method, key)
+    return table_keys.check(self, self.kind .. ":" .. method, key)
   end
 end
 
@@ -49,6 +50,7 @@ function M.check_table(self, method, given, level)
 end
 
 ---A list of keys is a list, none of them nil or NaN.
+---@return holt.Error|nil outage See `table_keys.check`.
 function M.check_keys(self, method, keys)
   if type(keys) ~= "table" then
     error(("%s:%s: expected a list of keys, got %s"):format(self.kind, method, type(keys)), 3)
@@ -73,7 +75,10 @@ function M.check_keys(self, method, keys)
     if key ~= key then
       error(("%s:%s: key %d is not a number (NaN)"):format(self.kind, method, place), 3)
     elseif type(key) == "table" then
-      table_keys.check(self, self.kind .. ":" .. method, key)
+      local outage = table_keys.check(self, self.kind .. ":" .. method, key)
+      if outage then
+        return outage
+      end
     end
   end
 end

@@ -246,7 +246,7 @@ end
 ---@param class table
 ---@param kind string
 ---@param mark string A field of all objects of the class.
----@param checked? table<string, true> Methods called so often that they check it themselves, as arguments.check_key does.
+---@param checked? table<string, true> Methods called so often that they check it themselves, with arguments.check_self.
 function M.finish(class, kind, mark, checked)
   local function is_other(self)
     return type(self) ~= "table" or not self[mark] or kind ~= (self.kind or kind)

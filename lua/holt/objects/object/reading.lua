@@ -92,6 +92,16 @@ function M.conclude(self, opts, ...)
   errors.raise_returnable(err, errors.TRY_ADVICE)
 end
 
+---End a read that has failed before its options were checked.
+---@param self holt.Readable
+---@param method string
+---@param opts any
+---@param err holt.Error
+---@return any ...
+function M.fail_read(self, method, opts, err)
+  return M.conclude(self, options.check(self.kind .. ":" .. method, opts, M.READ_RULES), nil, err)
+end
+
 ---Raise the error of a loop's later page. `try` does not apply here, because an iterator cannot return an error.
 ---@return any ...
 function M.continued(...)

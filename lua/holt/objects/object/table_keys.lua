@@ -9,6 +9,8 @@ local refuse = require("holt.util.arguments").refuse
 local M = {}
 
 local FLOAT_TAG = "[\xca\xcb]" -- MessagePack begins each float with one of these bytes.
+local REFUSAL = "the key contains the float %s, so it would be another key than the one with the integer %d; "
+  .. "divide with //, or use math.tointeger(x) or x"
 
 ---@param value any
 ---@return number|nil
@@ -25,28 +27,42 @@ local function find_whole_float(value)
   return nil
 end
 
----Raise at the script's line, unless the key is allowed. A failure that lasts, such as a closed handle, is left to the call itself.
+---Why the key is refused; nil if it is allowed. A failure that lasts, such as a closed handle, is left to the call itself.
 ---@param handle table A map or a remote map.
----@param what string The call, for messages: "map:get".
 ---@param key table
-function M.check(handle, what, key)
+---@return string|nil problem
+---@return holt.Error? outage The cluster could not say whether the key is stored.
+function M.problem(handle, key)
   local box = handle.coded or handle[1]
   local bytes = handle.spec.key == codecs.msgpack and core.object_encode(box, key, true)
   if not bytes or not bytes:find(FLOAT_TAG) then
-    return
+    return nil
   end
   local _, plain = core.object_decode(box, bytes, true) -- This copy has no proxies.
   local float = find_whole_float(plain)
   if not float then
-    return
+    return nil
   end
   local found, err = handle.internal.find_key(handle, key)
   if errors.is_transient(err) then
-    errors.raise_returnable(err --[[@as holt.Error]])
-  elseif not found and not err then
-    refuse(what, "the key contains the float %s, so it would be another key than the one with the integer %d; "
-      .. "divide with //, or use math.tointeger(x) or x", float, math.tointeger(float))
+    return nil, err
+  elseif found or err then
+    return nil
   end
+  return REFUSAL:format(float, math.tointeger(float))
+end
+
+---Raise at the script's line if the key is refused.
+---@param handle table A map or a remote map.
+---@param what string The call, for messages: "map:get".
+---@param key table
+---@return holt.Error|nil outage The call must fail with it.
+function M.check(handle, what, key)
+  local problem, outage = M.problem(handle, key)
+  if problem then
+    refuse(what, "%s", problem)
+  end
+  return outage
 end
 
 return M

@@ -4,6 +4,7 @@ local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local counters = require("holt.objects.txn.counters")
 local invoke = require("holt.script.invoke")
+local errors = require("holt.errors")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
@@ -42,7 +43,10 @@ local function enter_key(t, handle, method, key)
   if key == nil or key ~= key then
     objects.misuse(method, "the key is %s", key == nil and "nil" or "not a number (NaN)")
   elseif type(key) == "table" then
-    table_keys.check(first, "t:" .. method, key)
+    local outage = table_keys.check(first, "t:" .. method, key)
+    if outage then
+      errors.raise_returnable(outage)
+    end
   end
   return draft, place, first.views and box_for(first, key) or first[1]
 end
