@@ -239,6 +239,28 @@ for _, kind in ipairs { "sim", "real" } do
     broker:publish("sensors/b", { n = 3 })
     s:wait_output("n1", "got 3.*got 3")
   end)
+
+  scenario("a stand-in for MQTT repeats a retained message after a reconnect, except in a kept session of version 5", [[
+    counts = { kept = 0, clean = 0, old = 0 }
+    clients = {}
+    for id in pairs(counts) do
+      local mqtt = holt.mqtt("mqtt://broker", { client_id = id, persistent = id ~= "clean", version = id == "old" and "3.1.1" or nil })
+      assert(mqtt:subscribe("valve", function(payload)
+        counts[id] = counts[id] + (payload == "open" and 1 or 0)
+      end))
+      clients[id] = mqtt
+    end]], function(s)
+    local broker = s:stand_in("mqtt://broker", function() end)
+    broker:publish("valve", "open", { retain = true })
+    s:wait_until("each has the message", function() return s:eval(1, "counts.kept + counts.clean + counts.old") == 3 end)
+    s:run(0.1) -- The acknowledgements arrive.
+    broker:stop()
+    broker:start()
+    s:wait_until("two have it again", function() return s:eval(1, "counts.clean + counts.old") == 4 end)
+    assert(s:eval(1, "clients.kept:subscribe('marker', print) ~= nil")) -- Its answer follows that of the renewal.
+    s:run(0.1)
+    assert.same({ kept = 1, clean = 2, old = 2 }, s:eval(1, "counts"))
+  end)
 end
 
 describe("the outside of a simulation", function()

@@ -87,7 +87,8 @@ return function(intake, f, topic, payload, is_retained, qos)
     if outcome == "returned" then
       return
     end
-    local is_final = message.qos == 0 or intake.state == "closed" or not (status or is_outage(err))
+    local is_temporary = status or is_outage(err)
+    local is_final = message.qos == 0 or intake.state == "closed" or not is_temporary
     if is_final and outcome == "failed" and not errors.is(err) then
       return invoke.log_failure(intake.record, err)
     elseif is_final then

@@ -54,7 +54,7 @@ local SETTINGS = { "AUTH", "HELLO", "CLIENT SETNAME", "CLIENT NO-EVICT", "CLIENT
 ---@field private settings table<string, string[]> Commands of the script that each login repeats, by their name in SETTINGS.
 ---@field private places holt.LocalSemaphore Of transactions.
 ---@field private not_before number
----@field private tls_names string[] The server's certificate must have one of them. The last one that it had is the first.
+---@field private tls_names string[] The server's certificate must have one of them. The name that matched last is tried first.
 local Pool = {}
 Pool.__index = Pool
 
@@ -164,7 +164,9 @@ function Pool:connect(database, dial, first)
         break
       end
     end
-    refusal = refusal or not errors.is_transient(err, "connection_reset", "end_of_stream") and err or nil
+    if not errors.is_transient(err, "connection_reset", "end_of_stream") then
+      refusal = refusal or err
+    end
     return line, not self.is_closed and err or nil
   end
   if self.not_before > core.now() then

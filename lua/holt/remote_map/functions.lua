@@ -158,7 +158,8 @@ local function read_steps(text, map)
   end
   local has_nonces = list[1] and list[1]:sub(1, 1) == NONCES
   local packed = has_nonces and table.remove(list, 1) or ""
-  local nonces, owner = {}, ""
+  local nonces = {}
+  local owner = ""
   for from = 2, #packed, 16 do
     local step, nonce = string.unpack("<i8i8", packed, from)
     nonces[step] = nonce

@@ -137,7 +137,7 @@ local function warn_of_loss(self, is_foreign)
   core.log("error", text:format(self.node.name, self.name))
 end
 
--- End all waiting operations with `store_lost`. The next `resume` or `clear` begins anew.
+-- End all waiting operations with `store_lost`. The next `resume` or `clear` restarts the map.
 local function stop_map(self, executor)
   object.change(self, "serve", OP.lost, { timeout = REPORT_TIMEOUT }, { numbers = { executor.next } }, function() end)
   executor.next = nil

@@ -6,7 +6,7 @@ local core = require("holt.core")
 
 local M = {}
 
--- 500 is missing, because one bad request can cause it for ever.
+-- The status 500 is not listed, because one bad request can cause it for ever.
 local STATUSES = { [408] = true, [429] = true, [502] = true, [503] = true, [504] = true }
 
 ---@class holt.OutageWatch
@@ -29,7 +29,8 @@ function M.watch()
   return watch
 end
 
----The running task has a response. Only a request that has begun after an outage ends it: the branches of `holt.all` finish in any order.
+---Record a response of the running task. Only a request that began after an outage clears that outage, because the
+---branches of `holt.all` finish in any order.
 ---@param status integer
 ---@param number integer Of its request. Requests are numbered as they begin.
 ---@param newest integer Of the newest request.

@@ -108,12 +108,15 @@ end
 ---@param is_meant? fun(number: string): boolean Replaces the test of a long number.
 ---@return holt.Error|nil err codec
 function M.problem(text, is_meant)
-  local from, to = nil, nil
-  if may_have_wide(text) then
-    from, to = find(text, 1, is_meant)
+  if not may_have_wide(text) then
+    return nil
   end
-  return from and errors.new("codec", ("%s has more digits than a number keeps; write it as a text: \"%s\""):format(text:sub(from, to),
-    text:sub(from, to))) or nil
+  local from, to = find(text, 1, is_meant)
+  if not from then
+    return nil
+  end
+  local digits = text:sub(from, to)
+  return errors.new("codec", ('%s has more digits than a number keeps; write it as a text: "%s"'):format(digits, digits))
 end
 
 ---A sentence that names the first whole number that decoding would round; nil if there is none. The digits that JavaScript and

@@ -146,7 +146,8 @@ local function pin_stream_ids(servers, words)
       if err then
         return err
       end
-      words[at + count] = entries and entries[1] and entries[1][1] or "0-0"
+      local last = entries and entries[1]
+      words[at + count] = last and last[1] or "0-0"
     end
   end
 end
@@ -161,9 +162,11 @@ end
 ---@return holt.RedisLine? line The connection of the last attempt.
 function M.call(servers, slot, name, words)
   local wait = blocking.wait_of(name, words)
-  local problem = name == "XREAD" and wait > 0 and pin_stream_ids(servers, words)
-  if problem then
-    return nil, problem
+  if name == "XREAD" and wait > 0 then
+    local problem = pin_stream_ids(servers, words)
+    if problem then
+      return nil, problem
+    end
   end
   local used
   local reply, err = M.retry(servers, { slot = slot, name = name, wait = wait }, function(line, deadline, first)

@@ -105,8 +105,8 @@ end
 function Servers:learn(pool, reply)
   local ranges = slots.parse_ranges(reply, pool.host)
   local ids = ids_of(ranges or {})
-  local is_ours = not next(ids) or not next(self.ids) or lists.any(lists.keys(ids), function(id) return self.ids[id] end)
-  if not is_ours then
+  local can_compare = next(ids) and next(self.ids)
+  if can_compare and not lists.any(lists.keys(ids), function(id) return self.ids[id] end) then
     if not self.strangers[pool] then
       local text = "%s belongs to another Redis Cluster than the one this client knows, and gets no command; "
         .. "if the cluster was replaced on purpose, create a new client or restart the node"

@@ -31,7 +31,7 @@ local OF_TRANSACTIONS = lists.set({ "WATCH", "MULTI", "UNWATCH" })
 ---@field moved_keys? table<string, true> If its WATCH has followed ASK: the keys that are known to have left the slot's owner.
 ---@field wrote_on? table<holt.RedisPool, holt.RedisLine> The connection of its last write to each server.
 ---@field must_cover? table<holt.RedisPool, true> The servers of its latest writes. WAIT fails if the connection to one is gone.
----@field is_round_over? boolean It has sent WAIT, or ended a request or job. Its next write begins `must_cover` anew.
+---@field is_round_over? boolean The task has sent WAIT, or ended a request or job. Its next write empties `must_cover`.
 
 ---@class holt.RedisClusterSessions: holt.RedisSessions
 ---@field protected pool holt.RedisServers
@@ -130,7 +130,7 @@ end
 ---@param key string
 ---@param label string
 ---@return holt.Error|nil
-local function misfit_of(session, key, label)
+local function key_problem(session, key, label)
   if slots.of(key) ~= session.slot then
     local text = "%s: the keys of a transaction must have one slot; give them the same hash tag, as in {user1}:name and {user1}:age"
     return errors.new("remote_error", text:format(label), { cause = "CROSSSLOT Keys in request don't hash to the same slot" })
@@ -168,12 +168,12 @@ function Sessions:continue(session, key, name, words)
     return "QUEUED"
   end
   local line = session.line
-  local misfit = line and key and misfit_of(session, key, self.pool.label)
-  if misfit then
+  local problem = line and key and key_problem(session, key, self.pool.label)
+  if problem then
     if session.state == "queuing" then
-      self:abort(session, misfit)
+      self:abort(session, problem)
     end
-    return nil, misfit
+    return nil, problem
   end
   local reply, err = self:route(session, name, words, core.now() + self.pool.timeout)
   if not err then
@@ -242,13 +242,13 @@ end
 ---@param pool holt.RedisPool
 ---@param name string With its subcommand.
 ---@param words string[]
----@param is_queued boolean It stands within MULTI.
+---@param is_queued boolean Whether the command comes within MULTI.
 ---@return holt.Error|nil
 local function refusal_of(pool, name, words, is_queued)
   local reason = UNSUPPORTED[name]
   if shards.REFUSED[name] then
     reason = ONE_SERVER
-  elseif is_queued and shards.BROADCAST[name] and name ~= "SCRIPT LOAD" then -- That one may serve an EVALSHA of the same transaction.
+  elseif is_queued and shards.BROADCAST[name] and name ~= "SCRIPT LOAD" then -- An EVALSHA of this transaction may need that script.
     reason = "would cover only the server of this transaction; send it outside of MULTI"
   elseif name == "SELECT" and words[2] ~= "0" then
     reason = "can choose only database 0"
@@ -290,8 +290,11 @@ function Sessions:call(words)
   elseif sessions.WAITS[name] and session and session.wrote_on then
     return self:await_replicas(session, words)
   elseif shards.BROADCAST[full_name] then
-    local is_replicated = name == "FUNCTION"
-    return shards.broadcast(self.pool, words, is_replicated and function(line) self:note_write(line) end or nil)
+    return shards.broadcast(self.pool, words, function(line)
+      if name == "FUNCTION" then -- Replicas get functions, but no scripts, so only those count for WAIT.
+        self:note_write(line)
+      end
+    end)
   elseif name == "UNWATCH" or (sessions.OF_CONNECTIONS[name] and not OF_TRANSACTIONS[name]) then
     return self:route(session, name, words, core.now() + self.pool.timeout)
   end

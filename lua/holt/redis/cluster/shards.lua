@@ -11,12 +11,12 @@ local routing = require("holt.redis.cluster.routing")
 
 local M = {}
 
----Those that go to all primaries.
+---The commands that go to all primaries.
 M.BROADCAST = lists.set({
   "FUNCTION DELETE", "FUNCTION FLUSH", "FUNCTION LOAD", "FUNCTION RESTORE", "SCRIPT EXISTS", "SCRIPT FLUSH", "SCRIPT LOAD",
 })
 
----Those that replicas need too, as they do a setting, and those whose replies do not combine.
+---The commands that are refused: replicas would need them too, such as CONFIG SET, or their replies cannot be combined.
 M.REFUSED = lists.set({
   "ACL DELUSER", "ACL SAVE", "ACL SETUSER", "CLUSTER SLOT-STATS", "CONFIG RESETSTAT", "CONFIG REWRITE", "CONFIG SET", "DBSIZE", "FLUSHALL",
   "FLUSHDB", "FUNCTION KILL", "FUNCTION STATS", "HOTKEYS", "KEYS", "LATENCY", "MEMORY DOCTOR", "MEMORY MALLOC-STATS", "MEMORY PURGE",
@@ -30,7 +30,10 @@ local HAS_SUBCOMMAND = lists.set({ "ACL", "CLUSTER", "CONFIG", "FUNCTION", "MEMO
 ---@param words string[]
 ---@return string
 function M.full_name(name, words)
-  return HAS_SUBCOMMAND[name] and words[2] and name .. " " .. words[2]:upper() or name
+  if HAS_SUBCOMMAND[name] and words[2] then
+    return name .. " " .. words[2]:upper()
+  end
+  return name
 end
 
 ---The lesser of two counts, also item by item in lists. Of other replies, the later one.
@@ -48,10 +51,10 @@ local function least(earlier, later)
   return later
 end
 
----Run a command at each primary. An error at one does not spare the others, so a repeated FUNCTION LOAD reaches those that lack it.
+---Run a command at each primary. It goes on after an error, so a repeated FUNCTION LOAD reaches those that lack it.
 ---@param servers holt.RedisServers
 ---@param words string[]
----@param on_sent? fun(line: holt.RedisLine) Gets the connection to each primary.
+---@param on_sent fun(line: holt.RedisLine) Gets the connection to each primary.
 ---@return any reply
 ---@return holt.Error? err The first one.
 function M.broadcast(servers, words, on_sent)
@@ -70,7 +73,7 @@ function M.broadcast(servers, words, on_sent)
   local may_have_run = false
   for _, slot in ipairs(slots) do
     local reply, err, line = routing.call(servers, slot, words[1]:upper(), words)
-    if line and on_sent then
+    if line then
       on_sent(line)
     end
     if err then
