@@ -103,7 +103,7 @@ describe("holt test --coverage #slow", function()
       node, course, made, has_collected = holt.node {}, 0, 0, false
       local weak = setmetatable({}, { __mode = "k" })
       holt.every(0.05, function()
-        for i = 1, 300 do weak[{}] = i end
+        for i = 1, 300 do weak[{ ("x"):rep(2000) }] = i end -- The texts bring the collector before the table is large.
         local left = 0
         for _, i in pairs(weak) do course, left = course * 31 + i + math.random(9), left + 1 end
         made = made + 300
