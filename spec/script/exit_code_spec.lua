@@ -45,6 +45,8 @@ local PASSING = {
     node.events:on("error", function() node:close() end) holt.go(fail)]],
   ["ends with holt.exit(0)"] = "holt.go(fail) holt.sleep(0.01) holt.exit(0)",
   ["returns false or nil"] = "holt.go(function() return false end) return nil",
+  ["returns the answer of an insert"] = [[local node = member() local map = node:map("m")
+    assert(map:set("k", "first")) holt.after(0.3, function() node:close() end) return map:insert("k", "second")]],
   ["cancels a task"] = "local task = holt.go(holt.sleep, 60) holt.sleep(0) task:cancel()",
   ["has a service whose caller gets the error"] = [[local node = holt.node {}
     node:serve("a", fail) assert(not node:call("a")) node:close()]],
