@@ -44,6 +44,7 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 ---@field settings holt.QueueSettings
 ---@field policy table The options that hold for its jobs.
 ---@field has_dead? boolean Its dead letter queue exists, or it has none.
+---@field doubts table<string, true> The warnings that this handle has logged.
 ---@field is_beginning boolean Its options or initial items are being stored.
 ---@field leases table<table, any> The jobs that this handle holds: see holt.jobs.reservations.
 ---@field job_waits holt.MemberWaits|holt.ClientWaits

@@ -21,11 +21,11 @@ local RELOAD_PAUSE = 0.1 -- Seconds between two reloads, however many commands a
 
 ---@class holt.RedisServers: holt.RedisPool
 ---@field private seed holt.RedisPool The first configured server, and the model of all other pools.
----@field private seeds holt.RedisPool[] All configured servers. They stay known, since a name may lead to another server later.
+---@field package seeds holt.RedisPool[] All configured servers. They stay known, since a name may lead to another server later.
 ---@field private ids table<string, true> The node ids of the known servers.
 ---@field private strangers table<holt.RedisPool, holt.Error> The suspects that belong to another cluster.
 ---@field private pools table<string, holt.RedisPool> By address. Weak: a server that has left is forgotten after its last connection.
----@field private known holt.RedisPool[]
+---@field package known holt.RedisPool[]
 ---@field private primaries holt.RedisPool[]
 ---@field private owners table<integer, holt.RedisPool> By slot.
 ---@field private is_loaded boolean
