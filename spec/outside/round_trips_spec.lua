@@ -283,7 +283,7 @@ end)
 describe("a value in HTTP", function()
   local node, url
 
-  setup(function()
+  before_each(function()
     local port = test.free_port()
     node = new_node()
     url = "http://127.0.0.1:" .. port
@@ -292,7 +292,7 @@ describe("a value in HTTP", function()
     web:post("/first", function(request) return { request:json()[1] } end)
     web:post("/bytes", function(request) return request.body end)
   end)
-  teardown(function() node:close() end)
+  after_each(function() node:close() end)
 
   local function post(path, body)
     return assert(holt.http.request(url .. path, { method = "POST", body = body, timeout = TIMEOUT }))
