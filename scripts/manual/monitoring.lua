@@ -111,7 +111,7 @@ local function rules_text()
 end
 
 ---The rules of the file. Each field stands on one line there.
----@return { name: string, expr: string, severity?: string }[]
+---@return { name: string, expr: string, severity?: string, summary?: string }[]
 function M.rules()
   local rules = {}
   for line in rules_text():gmatch("[^\n]+") do
@@ -122,6 +122,8 @@ function M.rules()
       rules[#rules].expr = value
     elseif key == "labels" then
       rules[#rules].severity = value:match("severity: (%l+)")
+    elseif key == "annotations" then
+      rules[#rules].summary = value:match("summary: '(.+)'")
     end
   end
   return rules
@@ -149,7 +151,7 @@ local function raised_kinds()
 end
 
 ---Alerts without a rule, rules that can never fire, and metrics without a place in the reference.
----@param rules? { name: string, expr: string, severity?: string }[] Default: those of the file.
+---@param rules? { name: string, expr: string, severity?: string, summary?: string }[] Default: those of the file.
 ---@return string[]
 function M.problems(rules)
   rules = rules or M.rules()
@@ -170,6 +172,7 @@ function M.problems(rules)
   end
   for _, rule in ipairs(rules) do
     expect(rule.severity == "critical" or rule.severity == "warning", "the rule %s has no severity", rule.name)
+    expect(rule.summary, "the rule %s has no summary", rule.name)
     for name in rule.expr:gmatch("holt_[%l_]+") do
       expect(metrics[name:gsub("_bucket$", "")], "the rule %s reads the metric %s, which does not exist", rule.name, name)
     end

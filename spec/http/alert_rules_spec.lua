@@ -102,8 +102,19 @@ describe("the catalog of monitoring", function()
     assert.matches("alert flood has no rule", problems_with(catalog.ALERTS, "flood", { when = "It rains." }))
     assert.matches("rule HoltFlood, which does not exist", problems_with(catalog.ALERTS, "flood", { rules = "HoltFlood" }))
     local flood = monitoring.problems(lists.joined(monitoring.rules(), { { name = "HoltFlood", expr = "holt_rain > 0" } }))
-    assert.matches("HoltFlood has no severity.*metric holt_rain, which does not", table.concat(flood, "\n"))
+    assert.matches("HoltFlood has no severity.*HoltFlood has no summary.*metric holt_rain, which does not", table.concat(flood, "\n"))
     assert.matches("topic of holt_rain", problems_with(catalog.METRICS, "rain", { topic = "Weather", { "rain", 1, "Rain." } }))
+  end)
+
+  it("has summaries that quote only labels which the series of their rules keep", function()
+    local metrics = monitoring.metrics()
+    for _, rule in ipairs(monitoring.rules()) do
+      local metric = metrics[rule.expr:match("holt_[%l_]+")]
+      local labels = lists.joined(metric and metric.labels or {}, { not rule.expr:find("without") and "instance" or nil })
+      for label in rule.summary:gmatch("%$labels%.([%l_]+)") do
+        assert.is_truthy(lists.find(labels, label), rule.name .. " quotes " .. label)
+      end
+    end
   end)
 
   it("has each metric of a member and of a client, with its labels", function()
