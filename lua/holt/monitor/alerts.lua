@@ -12,8 +12,10 @@ local handlers = require("holt.monitor.handlers")
 local health = require("holt.cluster.health")
 local journals = require("holt.monitor.journals")
 local limits = require("holt.monitor.limits")
+local lists = require("holt.util.lists")
 local name_conflicts = require("holt.link.name_conflicts")
 local outboxes = require("holt.monitor.outboxes")
+local owners = require("holt.monitor.owners")
 local privacy = require("holt.monitor.privacy")
 local quota = require("holt.cluster.quota")
 local show = require("holt.util.show")
@@ -60,6 +62,48 @@ local function of_health(add, members)
       add(level, "sick_member", "%s", health.sentence("Member " .. (member.name or member.id), member))
     end
   end
+end
+
+-- The voters may have a majority and no leader yet. A leader may also have a majority that this node does not see.
+---@param status table
+---@return string
+local function quorum_text(status)
+  local voters = lists.filter(status.members, function(member) return member.role == "voter" end)
+  local up_count = #lists.filter(voters, function(voter) return voter.linked end)
+  local remains = status.cluster.quorum or up_count > #voters / 2
+  return ("%s, with %d of %d voters in reach"):format(remains and "A quorum remains" or "No quorum remains", up_count, #voters)
+end
+
+-- A client knows the links of the member that serves it, and none while it is not served.
+---@param add function
+---@param status table
+local function of_links(add, status)
+  local members, is_client = status.members or {}, status.role == "client"
+  if is_client and not status.cluster.via then
+    return
+  end
+  for _, member in ipairs(members) do
+    if not member.linked then
+      local peer = not is_client and lists.find_by(status.peers, "name", member.name)
+      local why = peer and peer.problem and ": " .. peer.problem or ""
+      add("warning", "member_down", "Member %s is down, or cut off from %s%s. %s", member.name or member.id,
+        is_client and status.cluster.via or "this node", why, quorum_text(status))
+    end
+  end
+  for _, peer in ipairs(is_client and {} or status.peers) do
+    if not (peer.up or peer.removed or lists.find_by(members, "name", peer.name)) then
+      add("warning", "unreachable", "No link with %s: %s", peer.name, peer.problem or "it is away")
+    end
+  end
+end
+
+-- The alert of a failing owner names the key, so it replaces that of the map's handler.
+---@param status table
+---@return holt.HandlerFigures[]
+local function alerting_handlers(status)
+  return lists.filter(status.handlers, function(record)
+    return not (record.kind == "owner" and lists.find_by(status.failing_owners, "map", record.name))
+  end)
 end
 
 ---@param add function
@@ -168,7 +212,7 @@ local function of_workflow(add, workflow, has_quorum)
 end
 
 ---@param node holt.Node
----@param status table As the visitor may see it, with `workflows` apart from `queues`.
+---@param status table As the visitor may see it, with `workflows` apart from `queues`, and with `failing_owners`.
 ---@param seen table The caller keeps it between calls: when each counter last rose.
 ---@param rules holt.Rules Of the visitor.
 ---@return { level: "error"|"warning", code: string, message: string, explain?: string, count?: integer, link?: string }[]
@@ -184,8 +228,8 @@ return function(node, status, seen, rules)
     told[message], counts[code] = true, (counts[code] or 0) + 1
     local omitted = counts[code] - ALERTS_MAX
     if omitted <= 1 then
-      list[#list + 1] = { level = level, code = code, message = message, explain = WAY_OUT[code] or advice }
-      list[#list].link = alert_link(kind, message, (...))
+      list[#list + 1] = { level = level, code = code, message = message, explain = advice or WAY_OUT[code] }
+      list[#list].link = alert_link(kind, message, ...)
       last_places[code] = #list
     else
       local rest = list[last_places[code]]
@@ -220,11 +264,7 @@ return function(node, status, seen, rules)
   if node.last_error and now < node.last_error.at + RECENT then
     add_as("error", "script_error", node.last_error.code, "%s", privacy.error_text(rules, node.last_error.message))
   end
-  for _, peer in ipairs(status.peers) do
-    if not (peer.up or peer.removed) and status.role ~= "client" then
-      add("warning", "unreachable", "No link with %s: %s", peer.name, peer.problem or "it is away")
-    end
-  end
+  of_links(add, status)
   for _, slow in ipairs(status.slow) do
     add("warning", "stalled", "%s is slow: it is %.0f s behind, and holds up events", slow.name, slow.lag)
   end
@@ -253,7 +293,8 @@ return function(node, status, seen, rules)
     add("error", "duplicate_client", "%s", duplicates.sentence(duplicate))
   end
   of_fleet(add, node, rules)
-  handlers.alert(add, status.handlers, seen, now)
+  owners.alert(add, status.failing_owners, rules)
+  handlers.alert(add, alerting_handlers(status), seen, now)
   copies.alert(add_as, status.copies)
   outboxes.alert(add, status.outboxes)
   journals.alert(add_as, has_risen, status.journals)

@@ -12,6 +12,7 @@ local lists = require("holt.util.lists")
 local object_pages = require("holt.monitor.object_pages")
 local outbox_states = require("holt.outbox.state")
 local owner_page = require("holt.monitor.pages.owners")
+local owners = require("holt.monitor.owners")
 local privacy = require("holt.monitor.privacy")
 local registry = require("holt.objects.registry")
 local run_pages = require("holt.monitor.pages.runs")
@@ -215,6 +216,7 @@ local function state(node, kept, rules, has_actions)
   local hidden_count = #status.handlers - #visible
   local handlers = { list = table.move(visible, 1, ROWS_MAX, 1, json.array()), count = status.handler_count - hidden_count }
   status.handlers = visible
+  status.failing_owners = owners.failing(node, kept, status.owners or {}, rules)
   local nodes, links = topology(status, graph)
   add_lags(node, status, graph, kept)
   return jsonable.value({ name = status.name, boot = status.boot, version = core.version, now = core.now(), stats = status.stats,
@@ -363,7 +365,7 @@ end
 ---@param has_actions? boolean
 ---@return table<string, function>
 return function(node, has_actions)
-  local kept = { next = 0, seen = {}, next_counts = 0, workflows = {}, next_outboxes = 0, outboxes = {} }
+  local kept = { next = 0, seen = {}, next_counts = 0, workflows = {}, next_outboxes = 0, outboxes = {}, next_survey = 0, owners = {} }
   -- The handler of a page that runs operations with the rights of its visitor. An error becomes a note.
   local function looking(page)
     return function(request, rules)

@@ -16,6 +16,9 @@
 const MILD_CODES = new Set(["no_worker", "late_runs", "handler_backlog", "near_quota", "small_member", "expired", "site_expiry",
   "client_expiry"]);
 
+/** @type {Record<string, string>} What a link with a filter opens in each view. */
+const LISTED_NOUNS = { objects: "key", queues: "jobs", workflows: "runs" };
+
 /** @param {Alert} alert */
 function severity(alert) {
   if (alert.level === "error") return 2;
@@ -29,8 +32,7 @@ const alertCount = alerts => alerts.reduce((total, alert) => total + (alert.coun
 function alertLink({ link }) {
   if (!link) return "";
   const [target, filter] = link.split("?");
-  const noun = target === "queues" ? "jobs" : "runs";
-  return make("a", { href: `#${link}` }, `Show ${filter ? noun : target}`);
+  return make("a", { href: `#${link}` }, `Show ${filter ? LISTED_NOUNS[target] : target}`);
 }
 
 /**

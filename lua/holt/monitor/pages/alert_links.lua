@@ -10,7 +10,7 @@ local RUN_STATES = { no_worker = "running", late_runs = "running", failing_runs 
 local TABLES = {
   near_quota = "objects", full = "objects",
   duplicate_client = "fleet", failing_client = "fleet", client_expiry = "fleet",
-  unreachable = "links", stalled = "links", buffer_full = "links",
+  member_down = "members", unreachable = "links", stalled = "links", buffer_full = "links",
   failing_handler = "handlers", hung_handler = "handlers", handler_backlog = "handlers",
   outbox_stopped = "outboxes", outbox_lag = "outboxes", outbox_rows = "outboxes",
   journal_stopped = "journals", journal_stalled = "journals", stuck_handler = "journals", corrupt = "journals",
@@ -19,9 +19,12 @@ local TABLES = {
 ---@param kind string A key of the catalog's alerts.
 ---@param message string
 ---@param subject any The first value in the message.
+---@param key any The second.
 ---@return string|nil fragment Nil if no view tells more than the overview.
-return function(kind, message, subject)
-  if RUN_STATES[kind] and message:find("^Workflow ") then
+return function(kind, message, subject, key)
+  if kind == "failing_owner" then
+    return ("objects?name=%s&key=%s"):format(syntax.escape(subject), syntax.escape(key))
+  elseif RUN_STATES[kind] and message:find("^Workflow ") then
     return ("workflows?name=%s&state=%s"):format(syntax.escape(subject), RUN_STATES[kind])
   elseif JOB_STATES[kind] then
     return ("queues?name=%s&state=%s"):format(syntax.escape(subject), JOB_STATES[kind])
