@@ -109,7 +109,8 @@ return function(url)
   local args = { "--headless", "--disable-gpu", "--disable-quic", "--disable-component-update", "--disable-dev-shm-usage",
     "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1" }
   args[#args + 1] = webs.output({ "id", "-u" }) == "0\n" and "--no-sandbox" or nil
-  local session = self:send("/session", { capabilities = { alwaysMatch = { ["goog:chromeOptions"] = { args = args } } } })
+  local wanted = { ["goog:chromeOptions"] = { args = args }, acceptInsecureCerts = true } -- The specs make their own certificates.
+  local session = self:send("/session", { capabilities = { alwaysMatch = wanted } })
   self.url = self.url .. "/session/" .. session.sessionId
   self:send("/url", { url = url })
   return self
