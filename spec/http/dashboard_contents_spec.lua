@@ -1,4 +1,4 @@
--- The dashboard's subscribers, counts and dead letters, in Chromium.
+-- The dashboard's maps, subscribers, counts and dead letters, in Chromium.
 -- Tags: browser http
 local browser = require("spec.helper.browser")
 local test = require("holt.test")
@@ -55,13 +55,97 @@ describe("the dashboard", function()
     open("#objects")
     click("[data-name=alerts]")
     page:wait_text("#rows", "flood")
-    assert.same({ { "event", "node", "metadata" }, { "fire", "m", "<img src=x>" }, { "flood", "m", "–" } }, rows_of("rows"))
+    assert.same({ { "event", "node", "metadata" }, { "fire", "m", '"<img src=x>"' }, { "flood", "m", "–" } }, rows_of("rows"))
     page:shot("emitter")
     page:tab_to("find-row")
     page:press("flo")
     test.wait_until(function() return #rows_of("rows") == 2 end)
     local headers = { Authorization = "Bearer " .. MAILER }
     assert.equal(403, assert(webs.request(("http://%s/dashboard/object?name=alerts"):format(address), { headers = headers })).status)
+  end)
+
+  local function follow(label)
+    test.wait_until(function()
+      return page:eval(([[(link => (link?.click(), Boolean(link)))(
+        [...document.querySelectorAll("#of-contents a")].find(link => link.textContent === %q))]]):format(label))
+    end)
+  end
+
+  it("finds a key anywhere in a large map, and pages through it by addresses", function()
+    node:eval([[local users, all = node:map("users"), {}
+      for i = 1, 10100 do all[("u%05d"):format(i)] = i end
+      assert(users:set_all(all) and users:set({ "hall", 2 }, "seat") and users:set(true, false))]])
+    open("#objects?name=users&key=u10099")
+    page:wait_text("#rows", "u10099")
+    assert.same({ { "key", "value" }, { '"u10099"', "10099" } }, rows_of("rows"))
+    page:shot("map-search")
+    follow("Search further")
+    page:wait_text("#row-pages", "^First page%s+Previous page$")
+    page:wait_text("#rows", "None") -- The exact match does not come twice.
+    for word, value in pairs({ ['{ "hall", 2 }'] = "seat", ["true"] = "false" }) do
+      page:eval(("void (location.hash = 'objects?name=users&key=' + encodeURIComponent(%q))"):format(word))
+      page:wait_text("#rows", value)
+    end
+
+    click("[data-name=users]")
+    page:wait_text("#rows", "u00050")
+    page:tab_to("find-row")
+    page:press("1009")
+    page:wait_text("#rows", "^key%s+value%s+.u01009.%s+1009%s*$")
+    assert.equal("#objects?name=users&key=1009", page:eval("location.hash"))
+    follow("Search further")
+    page:wait_text("#rows", "u10090.*u10099")
+
+    click("[data-name=users]")
+    follow("Next page")
+    page:wait_text("#rows", "^key%s+value%s+.u00051.*u00100.%s+100%s*$")
+    follow("Previous page")
+    page:wait_text("#rows", "^key%s+value%s+.u00001")
+    page:send("/back", {})
+    page:send("/refresh", {})
+    page:wait_text("#rows", "^key%s+value%s+.u00051")
+    page:shot("map-page")
+  end)
+
+  it("tells keys and values apart by type and spaces, and opens a long value as text", function()
+    node:eval([[local odd, list = node:map("odd"), {}
+      for i = 1, 300 do list[i] = { n = i } end
+      assert(odd:set_all { [42] = "7", ["42"] = 7, ["a b"] = 1, ["a  b"] = 2, list = list, text = ("<img src=x> "):rep(900) .. "end" })]])
+    open("#objects?name=odd&key=42")
+    page:wait_text("#rows", "42")
+    assert.same({ { "key", "value" }, { '"42"', "7" }, { "42", '"7"' } }, rows_of("rows"))
+    click("[data-name=odd]")
+    page:wait_text("#rows", '"a  b"%s+2%s+"a b"%s+1') -- This is the text as it is rendered.
+    follow("Show all")
+    page:wait_text("#value", "{ n = 299 },%s+{ n = 300 }%s+}$")
+    page:shot("map-value")
+    follow("Close")
+    click("#rows tr:last-child a")
+    page:wait_text("#value", "end$")
+    page:send("/refresh", {})
+    page:wait_text("#value-key", '^Value of "text"$')
+    assert.equal(("<img src=x> "):rep(900) .. "end", page:eval("document.getElementById('value').textContent"))
+    assert.equal(0, page:eval("document.querySelectorAll('main img').length"))
+    page:screen(390, 800, "dark")
+    page:shot("map-phone")
+    page:screen(1280, 800, "light")
+  end)
+
+  it("pages past keys that fit into no address, and shows a map only to a visitor who may read it", function()
+    node:eval([[for i = 1, 60 do assert(node:map("long"):set(("k"):rep(60000) .. 100 + i, ("v"):rep(600) .. i)) end]])
+    local function get(token, query)
+      local headers = { Authorization = "Bearer " .. token }
+      return assert(webs.request(("http://%s/dashboard/object?name=long&%s"):format(address, query), { headers = headers }))
+    end
+    local cursor = get(OPS, ""):json().cursor
+    assert.equal(10, #get(OPS, "after=" .. cursor):json().rows)
+    assert.equal(("v"):rep(600) .. 50, get(OPS, "open=" .. cursor):json().value)
+    for _, query in ipairs({ "find=k", "after=" .. cursor, "open=" .. cursor }) do
+      assert.equal(403, get(MAILER, query).status)
+    end
+    node:eval("assert(node:map('long'):remove(('k'):rep(60000) .. 150))")
+    assert.equal("The map has no such key.", get(OPS, "open=" .. cursor):json().note)
+    assert.matches("address is damaged", get(OPS, "after=zz"):json().note)
   end)
 
   it("links each count of a queue to those jobs", function()

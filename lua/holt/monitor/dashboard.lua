@@ -3,6 +3,7 @@
 local alerts = require("holt.monitor.alerts")
 local api = require("holt.api")
 local backlog = require("holt.jobs.counts")
+local contents = require("holt.monitor.pages.contents")
 local core = require("holt.core")
 local inspect = require("holt.monitor.inspect")
 local job_pages = require("holt.monitor.pages.jobs")
@@ -14,9 +15,7 @@ local outbox_states = require("holt.outbox.state")
 local owner_page = require("holt.monitor.pages.owners")
 local owners = require("holt.monitor.owners")
 local privacy = require("holt.monitor.privacy")
-local registry = require("holt.objects.registry")
 local run_pages = require("holt.monitor.pages.runs")
-local schema = require("holt.api.schema")
 local search = require("holt.monitor.pages.search")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
@@ -24,7 +23,7 @@ local tables = require("holt.util.tables")
 local texts = require("holt.monitor.pages.texts")
 local workflows = require("holt.monitor.workflows")
 
-local LISTED_MAX, ROWS_MAX, SEARCHED_MAX = 100, texts.ROWS, 10000
+local LISTED_MAX, ROWS_MAX = 100, texts.ROWS
 local QUEUES_MAX, OLD = 20, 60 -- rows of the tables of jobs and of workflows; seconds from which a job counts as old
 local OBJECT_KINDS = { step = true, listener = true } -- The names of these handlers may quote any object.
 local LAG_EVERY = 0.5 -- seconds between two questions to the leader
@@ -259,74 +258,6 @@ local function objects(node, word, owner, rules)
   return { list = list, count = count, is_cut = #list == LISTED_MAX or nil }
 end
 
-local STALE = { stale = true }
-
-local function text_of(value)
-  return texts.cut(show.text(value, { is_plain = true }), texts.CELL)
-end
-
-local function rows_of(handle, word)
-  local rows, searched = json.array(), 0
-  if handle.kind == "counter" then
-    return { rows = { { "value", text_of(handle:get(STALE)) } } }
-  end
-  for key, value in handle:pairs(STALE) do
-    searched = searched + 1
-    if #rows == ROWS_MAX or searched > SEARCHED_MAX then
-      return { rows = rows, note = ("Of the first %d entries; holt get and holt export show all."):format(searched - 1) }
-    elseif word == "" or text_of(handle.kind == "queue" and value or key):find(word, 1, true) then
-      rows[#rows + 1] = { text_of(key), text_of(value) }
-    end
-  end
-  return { rows = rows }
-end
-
--- A row for each subscription of an emitter: its event, its node and its metadata.
----@param emitter holt.SharedEmitter
----@param word string It is searched in the names of events and nodes.
----@return table
-local function subscription_rows(emitter, word)
-  local rows, searched = json.array(), 0
-  for event, node, meta in emitter.subscriptions:pairs(STALE) do
-    searched = searched + 1
-    if #rows == ROWS_MAX or searched > SEARCHED_MAX then
-      return { rows = rows, note = ("Of the first %d subscriptions; holt emitter subscribers shows all."):format(searched - 1) }
-    elseif event:find(word, 1, true) or node:find(word, 1, true) then
-      local has_meta = meta ~= nil and meta ~= json.null
-      rows[#rows + 1] = { texts.cut(event, texts.CELL), texts.cut(node, texts.CELL), has_meta and text_of(meta) or json.null }
-    end
-  end
-  return { rows = rows }
-end
-
--- Only the dashboard offers this operation. It reads what the member has, so it works without a quorum.
-local LOOK = api.define("dashboard_object", {
-  rights = { name = "read" },
-  audit = "never",
-  summary = "Show the first entries of an object.",
-  request = schema.object({ name = schema.text(""), find = schema.text(""), stale = schema.STALE }, "name"),
-  answer = {},
-  run = function(call, request)
-    if not call:is_at_member() then
-      return { rows = json.array(), note = "A client holds no objects; the dashboard of a member shows them." }
-    end
-    local about = registry.describe(call.node, request.name)
-    if about and about.kind == "emitter" then
-      return subscription_rows(call:find(request, { kinds = { "emitter" }, any_codec = true }), request.find or "")
-    end
-    local handle = call:find(request, { kinds = { "map", "queue", "record", "counter" } })
-    local found = rows_of(handle, request.find or "")
-    found.jobs = handle.kind == "queue" and jsonable.value((core.object_jobs(handle[1]))) or nil
-    return found
-  end,
-})
-
----@param visit holt.Visit
----@return table
-local function object_page(visit)
-  return visit.ask(LOOK, { name = visit.query.name, find = visit.query.find, stale = true })
-end
-
 --- The fleet ----------------------------------------------------------------------------------------------------------
 
 ---@param visit holt.Visit
@@ -391,7 +322,7 @@ return function(node, has_actions)
     ["/dashboard/objects"] = function(request, rules)
       return 200, objects(node, request.query.find or "", request.query.owner, rules), NO_STORE
     end,
-    ["/dashboard/object"] = looking(object_page),
+    ["/dashboard/object"] = looking(contents),
     ["/dashboard/owners"] = looking(owner_page),
     ["/dashboard/fleet"] = looking(fleet_page),
     ["/dashboard/search"] = looking(search),

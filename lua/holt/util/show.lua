@@ -14,6 +14,7 @@ local COLOURS = { string = 32, number = 36, boolean = 36, ["nil"] = 2, other = 3
 ---@field width? integer Columns: a table that fits is one line. Without it all is one line.
 ---@field is_coloured? boolean
 ---@field is_plain? boolean A string alone is shown as it is, whole and without quotes.
+---@field is_whole? boolean Long strings, and long or deep tables, are not cut.
 
 local function paint(self, kind, text)
   return self.is_coloured and ("\27[%dm%s\27[0m"):format(COLOURS[kind], text) or text
@@ -171,11 +172,11 @@ local function order(a, b)
 end
 
 -- The keys behind the list's part, in order, and how many were left out.
-local function keys_of(value, length)
+local function keys_of(value, length, is_whole)
   local keys, left = {}, 0
   for key in next, value do
     if not (math.type(key) == "integer" and key >= 1 and key <= length) then
-      if #keys < KEYS_SORTED then
+      if is_whole or #keys < KEYS_SORTED then
         keys[#keys + 1] = key
       else
         left = left + 1
@@ -244,20 +245,21 @@ local function table_text(self, value, path, depth, room, taken)
     return paint(self, "cut", ("(%s again)"):format(self.seen[value]))
   elseif next(value) == nil then
     return "{}"
-  elseif depth >= DEEPEST then
+  elseif depth >= DEEPEST and not self.is_whole then
     return paint(self, "cut", "{…}")
   end
   self.seen[value] = path
   local parts, length = {}, rawlen(value)
-  local keys, left = keys_of(value, length)
+  local keys, left = keys_of(value, length, self.is_whole)
+  local most = self.is_whole and math.maxinteger or ITEMS
   local shown = 0
-  for i = 1, math.min(length, ITEMS) do
+  for i = 1, math.min(length, most) do
     if not put_item(self, parts, nil, rawget(value, i), ("%s[%d]"):format(path, i), depth + 1, room - 2) then
       break
     end
     shown = shown + 1
   end
-  for i = 1, math.min(#keys, ITEMS - shown) do
+  for i = 1, math.min(#keys, most - shown) do
     if not put_item(self, parts, keys[i], rawget(value, keys[i]), path, depth + 1, room - 2) then
       break
     end
@@ -278,7 +280,8 @@ end
 function any(self, value, path, depth, room, taken)
   local kind = type(value)
   if kind == "string" then
-    return quoted(self, value, path == "" and TEXT or TEXT_INSIDE)
+    local most = path == "" and TEXT or TEXT_INSIDE
+    return quoted(self, value, self.is_whole and #value or most)
   elseif kind == "function" then
     return paint(self, "other", function_text(value))
   elseif kind == "table" then
@@ -296,7 +299,8 @@ function M.text(value, options)
   if options.is_plain and type(value) == "string" then
     return value
   end
-  local self = { is_coloured = options.is_coloured, seen = {}, left = ALL_ITEMS }
+  local self = { is_coloured = options.is_coloured, is_whole = options.is_whole, seen = {} }
+  self.left = options.is_whole and math.huge or ALL_ITEMS
   return any(self, value, "", 0, options.width or math.huge, 0)
 end
 

@@ -1,9 +1,9 @@
 // The views, and the fragment of the page's address, which has one of three forms:
 //   queues                        the id of an element; its view is shown
-//   queues?name=mail&state=dead   a view with one of its lists
+//   queues?name=mail&state=dead   a view with one of its lists, or with the contents of an object
 //   name=mail&job=m-17            the details of a job or run; the browser's history keeps the view that they were opened from
-/* global $, alertCount, jobList, marked, openDetails, runList, searchByAddress, show, showDetails, targetOf */
-/* exported navigate, offerView, showBadges, viewFragment */
+/* global $, alertCount, followObject, jobList, marked, openDetails, runList, searchByAddress, show, showDetails, targetOf */
+/* exported followAddress, navigate, offerView, showBadges, viewFragment */
 const VIEWS = ["overview", "objects", "queues", "workflows", "handlers", "fleet"];
 
 /** @type {Map<string, Map<string, boolean>>} Whether the node has anything for each part of a view, as far as it has answered. */
@@ -60,6 +60,7 @@ function followAddress() {
   searchByAddress();
   const filter = new URLSearchParams(viewFragment.replace(/^[^?]*/, ""));
   for (const list of [jobList, runList]) list.follow(list.view === viewOf(viewFragment) ? filter : new URLSearchParams());
+  followObject(viewOf(viewFragment) === "objects" ? filter : new URLSearchParams());
   showDetails(isDetails(fragment) ? fragment : "");
 }
 

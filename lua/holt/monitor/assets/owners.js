@@ -1,6 +1,6 @@
 // The owners of the chosen map: its nodes, its failing keys, and the key that the search field names.
 /* exported hideOwners, refreshOwners */
-/* global $, Reader, brief, counted, field, make, marked, show, table */
+/* global $, Reader, brief, counted, make, marked, show, table */
 const FAILURES_MAX = 20;
 const ownersReader = new Reader("owners");
 
@@ -49,5 +49,5 @@ function hideOwners() {
   $("of-owners").hidden = true;
 }
 
-/** @param {string} name Of a map. */
-const refreshOwners = name => ownersReader.read({ name, find: field("find-row").value }, showOwners);
+/** @type {(name: string, find: string) => Promise<void>} An object without owners shows none. */
+const refreshOwners = (name, find) => ownersReader.read({ name, find }, showOwners);

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local privacy = require("holt.monitor.privacy")
 local register = require("holt.owners.register")
 local registry = require("holt.objects.registry")
+local show = require("holt.util.show")
 local texts = require("holt.monitor.pages.texts")
 
 ---Make the users' texts of a node, a key or a failure fit for the page and its visitor.
@@ -23,15 +24,15 @@ local function shown(visit, part)
   }
 end
 
----The search field has only text, so a text that is no key is also tried as a number.
+---The node and state of the first key that the search field names.
 ---@param visit holt.Visit
 ---@param word string
 ---@return table|nil
 local function find_key(visit, word)
-  for _, key in ipairs({ word, tonumber(word) }) do
+  for _, key in ipairs(texts.keys_named(word)) do
     local ok, answer = pcall(visit.ask, api.by_name.owner_list, { name = visit.query.name, key = key, stale = true })
     if ok and answer.found then
-      answer.key = word
+      answer.key = show.text(key)
       return shown(visit, answer)
     end
   end

@@ -1,5 +1,6 @@
 --- Users' values as short UTF-8 texts for the dashboard, and the links that open a run or a job.
 -- @module holt.monitor.pages.texts
+local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local show = require("holt.util.show")
 local syntax = require("holt.http.syntax")
@@ -49,6 +50,24 @@ function M.json(value, most)
     return nil
   end
   return M.text(jsonable.encode(value), most)
+end
+
+---The keys of a map that the text of a search field can name: the text itself, and the value that it spells, such as `42`, `"42"`, `true`,
+---`{ "hall", 2 }` or a table in JSON.
+---@param word string
+---@return any[]
+function M.keys_named(word)
+  if word == "" then
+    return {}
+  end
+  local spelled = tonumber(word)
+  if spelled == nil then
+    spelled = json.decode(word)
+  end
+  if spelled == nil then
+    spelled = json.decode((word:gsub("^{(.*)}$", "[%1]")))
+  end
+  return { word, spelled }
 end
 
 ---The bytes of the id of a run, job or step in an answer of the API.
