@@ -1,6 +1,8 @@
 -- The dashboard's search and actions in Chromium, as an engineer on call uses them.
 -- Tags: browser http
 local browser = require("spec.helper.browser")
+local certificates = require("spec.helper.certificates")
+local nginx = require("spec.helper.nginx")
 local test = require("holt.test")
 local webs = require("spec.helper.web")
 
@@ -22,9 +24,9 @@ local SCRIPT = [[
   end)
   mail = node:queue("mail/out", { attempts = 1, keep = 600 })]]
 
-local function start(name, options)
+local function start(name, options, port_token)
   local address = "127.0.0.1:" .. test.free_port()
-  options.name, options.env = name, { HOLT_AUDIT = "on" }
+  options.name, options.env = name, { HOLT_AUDIT = "on", HOLT_HTTP_TOKEN = port_token }
   options.options = { http = address, api_tokens = test.write("tokens", TOKENS), dashboard_actions = true }
   local node = test.run(test.write(name .. ".lua", SCRIPT), options)
   node.url, node.page_url = "http://" .. address, ("http://any:%s@%s/dashboard"):format(READER, address)
@@ -57,6 +59,7 @@ describe("the dashboard's actions", function()
     page = browser("about:blank")
   end)
   lazy_teardown(webs.close_all)
+  lazy_teardown(certificates.remove)
 
   local function open(node)
     page:send("/url", { url = "about:blank" })
@@ -178,5 +181,32 @@ describe("the dashboard's actions", function()
     confirm(page, "Queue 'first' is paused")
     assert.is_true(node:eval("return node:queue('first'):counts().resumes_in <= 900"))
     assert.same({ 0, {} }, { page:eval("document.images.length"), page:send("/se/log", { type = "browser" }) })
+  end)
+
+  it("work over HTTPS behind nginx, which shows the dashboard only with a token #tool", function()
+    local password = "port-0123456789abcdef"
+    local node, files, front = start("m", {}, password), certificates.get(), "127.0.0.1:" .. test.free_port()
+    local server = "server { listen %s ssl; ssl_certificate %s; ssl_certificate_key %s; location / { proxy_pass %s; } }"
+    nginx.start(server:format(front, files.certificate, files.key, node.url), front)
+    local stranger = ("https://%s:%s/dashboard/state"):format(certificates.NAME, front:match("%d+$"))
+    assert.matches("^HTTP/1.1 401", webs.output({ "curl", "-si", "--noproxy", "*", "--cacert", files.authority, stranger }))
+    node:eval("assert(mail:put('reminder', { id = 'mail-17' }) and mail:reserve():nack { error = '550 no such mailbox' })")
+    open({ page_url = ("https://any:%s@%s/"):format(password, front) })
+    page:screen(1200, 900, "light")
+    page:wait_text("#alerts", "Queue 'mail/out' has 1 dead letter")
+    assert.same({ "https:", front, "/dashboard" }, page:eval("[location.protocol, location.host, location.pathname]"))
+    page:tab_to("Show jobs")
+    page:press("{Enter}")
+    page:wait_text("#job-list", "mail%-17")
+    page:tab_to("mail-17")
+    page:press("{Enter}")
+    page:wait_text("#job", "state\tdead")
+    act(page, "Retry", "^Retry dead letter 'mail%-17'")
+    page:press(OPS .. "{Enter}")
+    page:wait_text("#outcome", "is back in its queue")
+    assert.equal("reminder", node:eval("local job = mail:reserve({ wait = 600 }) assert(job:ack()) return job.body"))
+    page:wait_text("#verdict", "All is well")
+    page:shot("behind-nginx")
+    assert.same({}, page:send("/se/log", { type = "browser" }))
   end)
 end)
