@@ -42,7 +42,7 @@ end
 ---@return table
 return function(visit)
   local name = visit.query.name or ""
-  if not visit.node.backend.holds_state(visit.node) or not registry.describe(visit.node, register.PREFIX .. name) then
+  if not visit.node.cluster_settings.has_cluster or not registry.describe(visit.node, register.PREFIX .. name) then
     return {}
   end
   local search = visit.query.find and core.go_quiet(find_key, visit, visit.query.find)
