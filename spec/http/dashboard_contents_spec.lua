@@ -80,8 +80,7 @@ describe("the dashboard", function()
     assert.same({ { "key", "value" }, { '"u10099"', "10099" } }, rows_of("rows"))
     page:shot("map-search")
     follow("Search further")
-    page:wait_text("#row-pages", "^First page%s+Previous page$")
-    page:wait_text("#rows", "None") -- The exact match does not come twice.
+    page:wait_text("#row-pages", "^Nothing more found.%s+First page%s+Previous page$") -- The exact match does not come twice.
     for word, value in pairs({ ['{ "hall", 2 }'] = "seat", ["true"] = "false" }) do
       page:eval(("void (location.hash = 'objects?name=users&key=' + encodeURIComponent(%q))"):format(word))
       page:wait_text("#rows", value)
@@ -116,6 +115,7 @@ describe("the dashboard", function()
     assert.same({ { "key", "value" }, { '"42"', "7" }, { "42", '"7"' } }, rows_of("rows"))
     click("[data-name=odd]")
     page:wait_text("#rows", '"a  b"%s+2%s+"a b"%s+1') -- This is the text as it is rendered.
+    page:shot("map-keys")
     follow("Show all")
     page:wait_text("#value", "{ n = 299 },%s+{ n = 300 }%s+}$")
     page:shot("map-value")
@@ -143,6 +143,10 @@ describe("the dashboard", function()
     for _, query in ipairs({ "find=k", "after=" .. cursor, "open=" .. cursor }) do
       assert.equal(403, get(MAILER, query).status)
     end
+    node:eval("assert(node:map('long'):set(('k'):rep(60000) .. 150, ('v'):rep(300000)))")
+    local large = get(OPS, "open=" .. cursor):json()
+    assert.equal(("v"):rep(256 * 1024) .. "…", large.value)
+    assert.matches("holt get shows all", large.note)
     node:eval("assert(node:map('long'):remove(('k'):rep(60000) .. 150))")
     assert.equal("The map has no such key.", get(OPS, "open=" .. cursor):json().note)
     assert.matches("address is damaged", get(OPS, "after=zz"):json().note)

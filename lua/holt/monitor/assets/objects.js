@@ -46,7 +46,8 @@ function showPages({ rows, cursor, searched }) {
     previous !== undefined && objectLink("Previous page", { after: previous, open: "" }),
     cursor && objectLink(isPartial ? "Search further" : "Next page", { after: cursor, open: "" }),
   ];
-  const note = isPartial ? `${rows.length} found in ${counted(searched, "key")}, and the map has more.` : "";
+  let note = chosen.after && rows.length === 0 ? "Nothing more found." : "";
+  if (isPartial) note = `${rows.length} found in ${counted(searched, "key")}, and the map has more.`;
   show("row-pages", marked("dim", note), ...links.filter(Boolean));
 }
 
@@ -65,7 +66,7 @@ function showContents(page) {
   show("rows-note", counts + (jobs?.is_paused ? "Paused. " : "") + (note ?? ""));
   const head = kind === "emitter" ? ["event", "node", "metadata"] : ["key", "value"];
   table("rows", jobs ? ["place", "item"] : head, kind === "map" ? rows.map(entryCells) : rows);
-  $("rows").hidden = rows.length === 0 && Boolean(cursor || note); // "None." would be a guess.
+  $("rows").hidden = rows.length === 0 && Boolean(cursor || note || chosen.after); // "None." would be a guess.
   showPages(page);
 }
 

@@ -11,7 +11,7 @@ local show = require("holt.util.show")
 local texts = require("holt.monitor.pages.texts")
 
 local SEARCHED_MAX = 10000 -- entries that one request reads
-local VALUE_MAX = 1 << 20 -- bytes of the text of an opened value
+local VALUE_MAX = 256 * 1024 -- encoded bytes of a value that is shown whole; the node does nothing else while it makes the text
 local VALUE_WIDTH = 60 -- columns
 local TOKEN_BYTES = 500 -- of a key in an address
 local STALE = { stale = true }
@@ -117,15 +117,18 @@ end
 ---@param map table
 ---@param token string
 ---@return table
-local function whole_value(map, token)
+local function opened_value(map, token)
   local is_key, key = core.object_decode(map[1], bytes_of(map, token), true)
   local entry = is_key and must(map:entry(key, STALE))
   if not entry then
     return { note = "The map has no such key." }
   end
-  local text = show.text(entry.value, { width = VALUE_WIDTH, is_plain = true, is_whole = true })
-  local note = #text > VALUE_MAX and "This is the first MiB; holt get shows all." or nil
-  return { key = text_of(key), value = texts.cut(text, VALUE_MAX), note = note }
+  local is_whole = #must(core.object_encode(map[1], entry.value)) <= VALUE_MAX
+  local text = show.text(entry.value, { width = VALUE_WIDTH, is_plain = true, is_whole = is_whole })
+  if is_whole then
+    return { key = text_of(key), value = show.utf8(text) }
+  end
+  return { key = text_of(key), value = texts.cut(text, VALUE_MAX), note = "This is a part of a large value; holt get shows all." }
 end
 
 --- Other objects ------------------------------------------------------------------------------------------------------
@@ -191,7 +194,7 @@ local LOOK = api.define("dashboard_object", {
     if handle.kind ~= "map" then
       page = rows_of(handle, word)
     elseif request.open then
-      page = whole_value(handle, request.open)
+      page = opened_value(handle, request.open)
     else
       page = map_page(handle, word, request.after)
     end
