@@ -87,7 +87,7 @@ function openValue() {
     show("value-key", key ? `Value of ${key}` : "Value");
     show("value-close", objectLink("Close", { open: "" }));
     show("value-state", note ?? `As of ${timeText(Date.now() / 1000)}.`);
-    show("value", value ?? "");
+    show("whole-value", value ?? "");
     $("value-key").focus();
   };
   valueReader.read({ name: chosen.name, open: chosen.open }, draw, () => draw({ note: "The node does not answer; try holt get." }));
