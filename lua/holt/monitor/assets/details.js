@@ -2,9 +2,9 @@
 // The details stand below the list that they were opened from. Closing them returns the focus to that list.
 /* global $, OBJECTS_MS, Reader, capitalized, dialog, isRetryOrSkip, marked, navigate, offered, pending, repeat, show, showActions */
 /* global showOutcome, targetOf, viewFragment */
-/* exported DetailsView, openDetails, showDetails */
+/* exported DetailsView, afterAction, openDetails, showDetails */
 
-/** @typedef {{ run?: Run, job?: Job, note?: string, actions?: Action[] }} Details */
+/** @typedef {{ run?: Run, job?: Job, note?: string, is_absent?: boolean, actions?: Action[] }} Details */
 
 /** @type {DetailsView[]} */
 const detailsViews = [];
@@ -12,10 +12,20 @@ const detailsViews = [];
 /** @type {{ control: HTMLElement, section: HTMLElement } | undefined} */
 let openedFrom;
 
-/** @param {Details} page A dead letter is a ready job of another queue. */
-function stateOf({ run, job }) {
-  if (job?.from && job.state === "ready") return "dead";
-  return (run ?? job)?.state;
+/** @param {Details} page */
+const stateOf = ({ run, job }) => (run ?? job)?.state;
+
+/**
+ * A job that has gone on after an action, and is found neither in its queue nor as a dead letter, has ended.
+ * @param {Details} page
+ * @param {Action | undefined} action It has succeeded.
+ * @returns {Details}
+ */
+function afterAction(page, action) {
+  if (!page.is_absent || !action?.next) return page;
+  const note = "The job has left its queue, and is not a dead letter. It is done, unless it was canceled or has expired. "
+    + "A queue shows the outcome only for the time of its option keep.";
+  return { job: { state: "ended", history: [] }, note };
 }
 
 /** @type {(action: Action, state: string) => void} */
@@ -75,7 +85,7 @@ class DetailsView {
   async refresh() {
     if (!this.link || pending?.isSending) return;
     const onFailure = () => show(`${this.kind}-note`, marked("error", "The node does not answer."));
-    await this.reader.read(this.link, page => this.receive(page), onFailure);
+    await this.reader.read(this.link, page => this.receive(afterAction(page, this.action)), onFailure);
   }
 
   /** @param {Details} page */

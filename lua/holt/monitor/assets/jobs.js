@@ -1,6 +1,6 @@
 // Queues, their jobs, and the details of one job.
 /* global $, DetailsView, ListView, brief, code, duration, facts, make, marked, short, show, span, stateMark, table, targetOf, timeText */
-/* global selectable, stateOf */
+/* global field, selectable */
 /* exported showQueues */
 const FLOW_S = 10;
 const OWN_FRAME = /^(lua\/holt\/|\[C\]|\(\.\.\.tail calls\.\.\.\))/;
@@ -65,9 +65,19 @@ function showQueues({ queues: { list, count }, now, boot }) {
     + `Rates and mean times cover ${FLOW_S} s. Idle workers are those at this member and its clients; all else is of the whole cluster.`);
 }
 
+/** @param {Row[]} rows A queue of dead letters stores them as its ready jobs, so the filter calls that state as the rows do. */
+function labelStates(rows) {
+  const holdsLetters = field("job-state").value !== "dead" && rows.length > 0 && rows.every(job => job.died);
+  const [all, ready, ...others] = $("job-state").querySelectorAll("option");
+  all.label = holdsLetters ? "all" : all.text;
+  ready.label = holdsLetters ? "dead" : ready.text;
+  for (const option of others) option.hidden = holdsLetters && option.value === "dead";
+}
+
 const jobList = new ListView("jobs", "job", "queue", page => {
   const hasTenants = page.rows.some(job => job.tenant), hasErrors = page.rows.some(job => job.error);
   const hasDead = page.rows.some(job => job.died);
+  labelStates(page.rows);
   const stored = Object.entries(page.options ?? {}).map(([option, value]) => `${option} ${JSON.stringify(value)}`).sort();
   show("queue-options", stored.length ? `Stored options: ${stored.join(", ")}` : "");
   const head = ["id", "state", ...hasDead ? ["died"] : [], ...hasTenants ? ["tenant"] : [], "attempts", "body",
@@ -92,7 +102,7 @@ function jobFacts(job) {
   /** @type {(words: string, seconds?: number) => string | null} */
   const after = (words, seconds) => seconds ? `${words} ${span(seconds)}` : null;
   return {
-    state: stateMark(stateOf({ job }) ?? ""), holder: job.holder, lease: after("ends in", job.lease),
+    state: stateMark(job.state), holder: job.holder, lease: after("ends in", job.lease),
     error: job.error && marked("error", job.error), died: job.died && timeText(job.died),
     ready: job.at ? timeText(job.at) : after("in", job.delay),
     tenant: job.tenant, key: job.key, priority: job.priority || null, attempts: job.attempts, age: job.age && span(job.age),

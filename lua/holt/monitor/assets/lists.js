@@ -1,8 +1,9 @@
-// Lists of runs and jobs, in pages. A search may pass over many of them, so a list is read only on demand, after an action, and when
-// the state of the open run or job changes.
-/* global $, RowSelection, field, get, marked, navigate, openDetails, show, showActions */
+// Lists of runs and jobs, in pages. A list is read on demand, after an action, and when the state of the open run or job changes.
+// That of one workflow or queue is also polled. The search in all of them is not, because it may pass over many runs and jobs.
+/* global $, RowSelection, dialog, field, get, marked, navigate, openDetails, repeat, show, showActions */
 /* exported ListView, Pager */
-const PAGE_ROWS = 50, PAGE_REQUESTS = 25, LIST_MS = 15000;
+const PAGE_ROWS = 50, PAGE_REQUESTS = 25, LIST_MS = 15000, POLL_MS = 1000;
+const UNANSWERED = "The node does not answer. Search again, or use the dashboard of another node.";
 const LIST_FIELDS = ["state", "tenant", "prefix"];
 
 /**
@@ -28,6 +29,7 @@ const LIST_FIELDS = ["state", "tenant", "prefix"];
  * @property {Row[]} rows
  * @property {string} [cursor]
  * @property {string} [note] Why it cannot be read.
+ * @property {boolean} [is_unanswered]
  * @property {string[]} [problems]
  * @property {string} [paused]
  * @property {Action[]} [actions]
@@ -50,6 +52,7 @@ class Pager {
     this.cursors = [""]; // Where each page up to the current one begins.
     this.next = "";
     this.loads = 0;
+    this.pollsToSkip = 0; // A page that takes several requests is polled less often.
     this.isLoading = false;
     this.isStale = false;
     $(`more-${noun}s`).addEventListener("click", () => this.turn([...this.cursors, this.next]));
@@ -61,6 +64,13 @@ class Pager {
   reload() {
     this.isStale = this.isLoading;
     if (!this.isLoading) this.load(this.cursors);
+  }
+
+  // The rows stay as they are while the user confirms an action on them.
+  async poll() {
+    if (!this.query || this.isLoading || dialog.open) return;
+    if (this.pollsToSkip > 0) this.pollsToSkip--;
+    else await this.load(this.cursors, true);
   }
 
   /** @param {Record<string, string> | undefined} query */
@@ -94,8 +104,9 @@ class Pager {
     for (let requests = 1; ; requests++) {
       /** @type {Page} */
       const part = await get(this.path, { ...this.query, after }, AbortSignal.timeout(LIST_MS))
-        .catch(() => ({ rows: [], note: "The node does not answer. Search again, or use the dashboard of another node." }));
+        .catch(() => ({ rows: [], is_unanswered: true, note: UNANSWERED }));
       if (load !== this.loads) return null;
+      this.pollsToSkip = requests - 1;
       for (const each of part.rows) rows.set(each.link, each);
       for (const problem of part.problems ?? []) problems.add(problem);
       const isComplete = rows.size >= PAGE_ROWS || requests === PAGE_REQUESTS;
@@ -104,15 +115,19 @@ class Pager {
     }
   }
 
-  /** @param {string[]} cursors */
-  async load(cursors) {
+  /**
+   * @param {string[]} cursors
+   * @param {boolean} isPoll A poll without an answer leaves the rows and their selection.
+   */
+  async load(cursors, isPoll = false) {
     const load = ++this.loads;
     this.isLoading = Boolean(this.query);
     const page = this.query && await this.read(cursors[cursors.length - 1], load);
     if (!page) return;
     this.isLoading = false;
     this.cursors = cursors;
-    this.fill(page);
+    if (isPoll && page.is_unanswered) show(`${this.noun}-list-note`, marked("error", UNANSWERED));
+    else this.fill(page);
     if (this.isStale) this.reload();
   }
 
@@ -153,6 +168,7 @@ class ListView {
       showActions(`${noun}-list-actions`, page.actions);
       draw(page);
     });
+    repeat(() => this.pager.poll(), POLL_MS);
     $(`${noun}-state`).addEventListener("change", () => this.search());
     $(`find-${noun}`).addEventListener("submit", event => {
       event.preventDefault();
@@ -169,12 +185,14 @@ class ListView {
   }
 
   /**
+   * Nothing of the former search stays, so the list has what a count has counted.
    * @param {string} name
    * @param {string} state
+   * @param {string} tenant
    */
-  open(name, state) {
+  open(name, state, tenant = "") {
     this.name = name;
-    field(`${this.noun}-state`).value = state;
+    for (const [id, value] of Object.entries({ state, tenant, prefix: "", id: "" })) field(`${this.noun}-${id}`).value = value;
     this.search();
   }
 
@@ -184,6 +202,7 @@ class ListView {
     const section = $(`of-${this.owner}`);
     const query = Object.fromEntries(LIST_FIELDS.map(name => [name, filter.get(name) ?? ""]));
     this.filter = String(filter);
+    if (filter.get("name") !== this.name) field(`${this.noun}-id`).value = "";
     this.name = filter.get("name") ?? "";
     for (const name of LIST_FIELDS) field(`${this.noun}-${name}`).value = query[name];
     section.hidden = !this.name;

@@ -52,8 +52,7 @@ $("clear-search").addEventListener("click", () => {
 $("result-list").addEventListener("click", event => {
   const { owner, of } = targetOf(event).dataset;
   if (!owner) return;
-  field(`${of}-tenant`).value = results.query?.tenant ?? "";
-  (of === "run" ? runList : jobList).open(owner, "");
+  (of === "run" ? runList : jobList).open(owner, "", results.query?.tenant);
 });
 document.addEventListener("keydown", event => {
   if (event.key !== "/" || event.ctrlKey || event.metaKey || dialog.open || targetOf(event).matches("input, textarea")) return;

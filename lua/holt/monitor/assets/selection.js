@@ -1,9 +1,9 @@
 // Retries or cancels the selected rows of a list. Each row gets the action that its details offer, as a request of its own.
 // A report beside the list shows what has become of each.
 /* global $, OBJECTS_MS, askToConfirm, brief, counted, detailsLink, dialog, field, get, make, marked, refusalText, repeat, show */
-/* global LIST_MS, showOutcome, stateMark, stateOf, table, targetOf, unchangedText */
+/* global LIST_MS, afterAction, showOutcome, stateMark, stateOf, table, targetOf, unchangedText */
 /* exported RowSelection, selectable */
-const ENDED = new Set(["done", "failed", "canceled"]);
+const ENDED = new Set(["done", "failed", "canceled", "ended"]);
 const NAMED_MAX = 8; // The most ids that a confirmation names for one effect.
 const FOLLOWED_MAX = 10; // The most rows of the report that one refresh reads.
 
@@ -13,6 +13,7 @@ const FOLLOWED_MAX = 10; // The most rows of the report that one refresh reads.
  * @property {string} link
  * @property {Details} page
  * @property {Action} [action]
+ * @property {boolean} [has_succeeded]
  * @property {Content} [outcome]
  */
 
@@ -72,7 +73,7 @@ async function refreshReport(count = FOLLOWED_MAX) {
   const targets = queue.splice(0, count);
   let hasChanged = false;
   for (const target of targets) {
-    const page = await readDetails(target.link);
+    const page = afterAction(await readDetails(target.link), target.has_succeeded ? target.action : undefined);
     hasChanged ||= stateOf(page) !== stateOf(target.page);
     target.page = page;
     if (!ENDED.has(stateOf(page) ?? "")) queue.push(target);
@@ -165,6 +166,7 @@ class RowSelection {
       this.links.delete(target.link);
       target.link = action.next ?? target.link;
       target.page = {};
+      target.has_succeeded = true;
     }
     this.select(this.selected());
     reportedList = this.section;

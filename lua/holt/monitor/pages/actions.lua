@@ -28,7 +28,7 @@ local M = {}
 ---@field body table
 ---@field signal? string The one that the run waits for.
 ---@field steps? string[] Those that can be skipped. The body has the one that the error blames.
----@field next? string The link of the job after the action, if that differs.
+---@field next? string The link of the job after the action, unless the action removes it or its place is unknown.
 ---@field letters? { queue: string, count: integer } The dead letters that it retries together.
 
 ---@type table<string, holt.ActionWords>
@@ -211,17 +211,28 @@ function M.of_run(run)
   return list
 end
 
--- The id tells more in the audit log. The number is needed where the id leads to another job of the queue.
+---Whether the queue `name` finds this very job by this id or number.
 ---@param visit holt.Visit
+---@param name string
+---@param address string|integer
 ---@param job table
----@return string|integer
-local function address_of(visit, job)
-  local id = texts.id_of(job)
-  local is_found, found = pcall(visit.ask, api.by_name.job_get, { name = job.queue, job = id, stale = true })
-  if is_found and found.queue == job.queue and found.number == job.number then
-    return id
+---@return boolean
+local function leads_to(visit, name, address, job)
+  local is_found, found = pcall(visit.ask, api.by_name.job_get, { name = name, job = address, stale = true })
+  return is_found and found.queue == job.queue and found.number == job.number
+end
+
+-- A retried job gets its number back, unless an import has given that to another job. Its id may belong to a newer job.
+---@param visit holt.Visit
+---@param letter table
+---@return string|nil
+local function link_after_retry(visit, letter)
+  local id, number = texts.id_of(letter), letter.origin_number
+  if number and leads_to(visit, letter.from, number, letter) then
+    return texts.job_link(letter.from, id, number)
   end
-  return job.number
+  local has_own_id = id ~= tostring(number or letter.number)
+  return has_own_id and texts.job_link(letter.from, id) or nil
 end
 
 ---@param visit holt.Visit
@@ -234,13 +245,14 @@ function M.of_job(visit, job)
   end
   local origin = type(job.from) == "string" and job.from or nil
   local object = ("%s '%s' of queue '%s'"):format(origin and "dead letter" or "job", id, origin or job.queue)
-  local target = { object = object, name = job.queue, fields = { job = address_of(visit, job) } }
+  local address = leads_to(visit, job.queue, id, job) and id or job.number -- The id tells more in the audit log.
+  local target = { object = object, name = job.queue, fields = { job = address } }
   if origin then
     list[1] = action("retry_job", "job_retry", target)
-    local has_own_id = id ~= tostring(job.origin_number or job.number) -- A job without one gets a new number.
-    list[1].next = has_own_id and texts.job_link(origin, id) or nil
+    list[1].next = link_after_retry(visit, job)
   elseif job.state == "delayed" then
     list[1] = action(job.error and "promote" or "begin", "job_promote", target)
+    list[1].next = texts.job_link(job.queue, id, job.number)
   end
   table.insert(list, action("cancel_job", "job_cancel", target))
   return list

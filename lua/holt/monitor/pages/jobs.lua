@@ -12,13 +12,20 @@ local texts = require("holt.monitor.pages.texts")
 local M = {}
 
 local NUMBERS = { "priority", "attempts", "age", "delay", "at", "lease" }
-local TEXTS = { "state", "holder", "tenant", "key", "from", "error", "traceback", "trace_id" }
+local TEXTS = { "holder", "tenant", "key", "from", "error", "traceback", "trace_id" }
 local NOT_KEPT = "%s. A queue shows how its jobs have ended only if it has the option `keep`."
 
 ---@param job table From an answer of the API.
 ---@return number|nil time When it became a dead letter, in seconds since 1970.
 local function died_at(job)
   return job.from and job.age and core.wall() - job.age
+end
+
+---A dead letter is stored as a ready job of the queue that holds it.
+---@param job table From an answer of the API.
+---@return string
+local function state_of(job)
+  return job.from and job.state == "ready" and "dead" or job.state
 end
 
 ---@param name string The queue that was asked.
@@ -30,7 +37,7 @@ function M.row(name, job)
   if job.from and type(job.queue) == "string" then
     link = texts.job_link(job.queue, id, job.number)
   end
-  return { id = texts.cut(id, texts.CELL), link = link, state = job.state, tenant = texts.text(job.tenant, texts.BRIEF),
+  return { id = texts.cut(id, texts.CELL), link = link, state = state_of(job), tenant = texts.text(job.tenant, texts.BRIEF),
     attempts = job.attempts, age = job.age, died = died_at(job), error = texts.text(job.error) }
 end
 
@@ -97,7 +104,14 @@ end
 ---@return table
 function M.one(visit)
   local query = visit.query
-  local job = M.find(visit.ask, query.name, math.tointeger(tonumber(query.number or "")) or query.job or query.id)
+  local is_found, job = pcall(M.find, visit.ask, query.name, math.tointeger(tonumber(query.number or "")) or query.job or query.id)
+  if not is_found then
+    local err = jsonable.error(job)
+    if err.code ~= "not_found" then
+      error(job, 0)
+    end
+    return { is_absent = true, note = texts.text(err.message, texts.LONG) }
+  end
   local shown = { body = texts.json(job.body, texts.LONG), result = texts.json(job.result, texts.LONG), history = json.array() }
   for _, field in ipairs(NUMBERS) do
     shown[field] = job[field]
@@ -105,6 +119,7 @@ function M.one(visit)
   for _, field in ipairs(TEXTS) do
     shown[field] = texts.text(job[field], texts.LONG)
   end
+  shown.state = state_of(job)
   shown.died = died_at(job)
   for i, attempt in ipairs(job.history or {}) do
     shown.history[i] = { node = texts.text(attempt.node), worker = texts.text(attempt.worker), started = attempt.started,
