@@ -38,13 +38,18 @@ local function has(command)
   return os.execute(command .. " >/dev/null 2>&1")
 end
 
--- Start a member, and make a project that has the drivers and both libraries.
-local function prepare()
+-- Make a project that has the drivers and both libraries.
+local function make_project()
   folder = shell([[project=$(mktemp -d "$1/project.XXXX")
     cp -rp "$2"/* "$3/holt" "$project" # The compiled files are valid only with the times of their sources.
     mkdir "$project/node_modules"
     cp -r examples/languages/node "$project/node_modules/holt"
     echo "$project"]], test.folder(), DRIVERS, languages.python_path())
+end
+
+-- Make a project, and start a member for it.
+local function prepare()
+  make_project()
   local name = "m" .. folder:sub(-4)
   member = test.up({ script = folder .. "/member.lua", nodes = { { name = name } }, options = { data = folder .. "/data" } },
     { args = { folder .. "/values.lua", name } })[name]
@@ -251,6 +256,82 @@ for _, library in ipairs { ASYNCIO, NODE } do
     end)
   end)
 end
+
+-- Each topic of the folder `failover` has a program for each language, TOPIC.py and TOPIC.mjs. All programs run at once against three
+-- members. When each has called `kill_member`, the leader is killed, and they go on. Each prints a report at its end.
+--
+-- TOPIC.lua returns `tokens`, the rules of each token by its name; `script`, optional Lua for the members; and `specs`, functions by
+-- their names. A spec gets `report`, `log` (the standard error), `member` (a survivor), `prefix` and `language` ("py" or "mjs").
+describe("while the leader of three members is killed, with the least permissions, #slow", function()
+  local SECRET = "0123456789abcdef-"
+  local topics, programs, survivor = {}, {}, nil
+  for name in assert(holt.process.run { "ls", DRIVERS .. "/failover" }).stdout:gmatch("(%S+)%.lua") do
+    topics[name] = dofile(("%s/failover/%s.lua"):format(DRIVERS, name))
+  end
+
+  local function prefix_of(library)
+    return (library.class or "node"):lower()
+  end
+
+  local function start_members()
+    local lines, scripts = {}, {}
+    for name, topic in pairs(topics) do
+      for token, rules in pairs(topic.tokens) do
+        table.insert(lines, ("%s-%s %s%s-%s %s"):format(name, token, SECRET, name, token, rules))
+      end
+      table.insert(scripts, ("do %s end"):format(topic.script or ""))
+    end
+    local script = test.write("failover.lua", ([[
+      holt = require("holt")
+      node = holt.node { cluster = { members = 3 } }
+      web = node:http { listen = "127.0.0.1:0", api_tokens = %q }
+      %s]]):format(test.write("failover.tokens", table.concat(lines, "\n")), table.concat(scripts, "\n")))
+    local mesh = require("holt.topology").mesh { "f1", "f2", "f3" }
+    return test.up { script = script, nodes = mesh, options = { data = folder .. "/{name}" } }
+  end
+
+  lazy_setup(function()
+    make_project()
+    local members = start_members()
+    local leader = members[members.f1:wait_for("node:ready(600) and node:status().cluster.leader", TIMEOUT)]
+    local urls = { leader:wait_for("web and web.url") }
+    for _, name in ipairs { "f1", "f2", "f3" } do
+      if members[name] ~= leader then
+        survivor = members[name]
+        table.insert(urls, survivor:wait_for("web and node:ready(600) and web.url", TIMEOUT))
+      end
+    end
+    for name in pairs(topics) do
+      for _, library in ipairs(CLIENTS) do
+        programs[name .. library.name] = start({ library.program, ("failover/%s.%s"):format(name, library.ending), input = true }, {
+          HOLT_URL = table.concat(urls, ","), CLIENT = library.class, PREFIX = prefix_of(library), SECRET = SECRET .. name .. "-",
+          PYTHONPATH = folder,
+        })
+      end
+    end
+    for _, program in pairs(programs) do
+      program:wait_output("awaits the kill", TIMEOUT)
+    end
+    leader:kill()
+    for _, program in pairs(programs) do
+      program:close_input()
+    end
+  end)
+
+  for _, name in ipairs(lists.keys(topics)) do
+    for _, library in ipairs(CLIENTS) do
+      for _, title in ipairs(lists.keys(topics[name].specs)) do
+        it(("%s %s"):format(library.name, title), function()
+          local program = programs[name .. library.name]
+          local report = report_of(program)
+          topics[name].specs[title] {
+            report = report, log = program:output("stderr"), member = survivor, prefix = prefix_of(library), language = library.ending,
+          }
+        end)
+      end
+    end
+  end
+end)
 
 -- Start a row of traces.py or traces.mjs at a new member. The function that it returns gives the report, with the member's requests.
 local function start_traced(library, row, opts)
