@@ -1,8 +1,8 @@
 #!/usr/bin/env node
-// Writes holt.mjs and holt.d.mts of the library for Node from its folder src.
+// Writes the library for Node from its folder src: holt.mjs for import, holt.cjs for require, and their types.
 // It needs esbuild and TypeScript: scripts/setup --npm scripts/checks/linters
 //
-//   scripts/node-library.mjs            write both files
+//   scripts/node-library.mjs            write the four files
 //   scripts/node-library.mjs --check    fail if one is not current
 import assert from "node:assert";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -95,11 +95,17 @@ function declarations(sources, exports) {
   return publicPart(text, exports);
 }
 
-// A thread evaluates its text as a CommonJS script, which is strict only if it says so.
-const keeper = await bundle("src/keeper.mjs", { format: "cjs", banner: { js: '"use strict";' } });
-const library = await bundle("src/index.mjs", { format: "esm", plugins: [keeperAsText(keeper.text)] });
+/** A CommonJS script is strict only if it says so. @type {BuildOptions} */
+const COMMONJS = { format: "cjs", banner: { js: '"use strict";' } };
 
-for (const [name, body] of [["holt.mjs", library.text], ["holt.d.mts", declarations(library.sources, library.exports)]]) {
+const keeper = await bundle("src/keeper.mjs", COMMONJS); // A thread evaluates its text as a CommonJS script.
+const plugins = [keeperAsText(keeper.text)];
+const esm = await bundle("src/index.mjs", { format: "esm", plugins });
+const commonjs = await bundle("src/index.mjs", { ...COMMONJS, plugins });
+const types = declarations(esm.sources, esm.exports); // TypeScript takes the kind of module from the name of the file.
+const outputs = { "holt.mjs": esm.text, "holt.cjs": commonjs.text, "holt.d.mts": types, "holt.d.cts": types };
+
+for (const [name, body] of Object.entries(outputs)) {
   const [path, text] = [LIBRARY + name, HEADER + body];
   if (mode !== "--check") {
     writeFileSync(path, text);

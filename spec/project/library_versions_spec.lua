@@ -9,3 +9,14 @@ describe("the version of holt", function()
     end)
   end
 end)
+
+-- npm installs from a git URL only what the root of the repository describes. With a script or a dependency, it would build there first.
+describe("package.json at the root", function()
+  it("is the manifest of the library for Node, with its version and with paths into its folder", function()
+    local text = assert(holt.file.read("examples/languages/node/package.json"))
+    local wanted = holt.json.decode((text:gsub('"%./holt%.', '"./examples/languages/node/holt.')))
+    wanted.files = { "examples/languages/node/" .. wanted.files[1] }
+    wanted.type = nil -- It would apply to every .js file of the repository.
+    assert.same(wanted, holt.json.decode(assert(holt.file.read("package.json"))))
+  end)
+end)

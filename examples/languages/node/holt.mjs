@@ -20,6 +20,15 @@ var HoltError = class extends Error {
     this.fullQueue = void 0;
   }
 };
+var ERROR_MARK = /* @__PURE__ */ Symbol.for("holt.error");
+Object.defineProperty(HoltError.prototype, ERROR_MARK, { value: true });
+Object.defineProperty(HoltError, Symbol.hasInstance, {
+  /** @this {Function} @param {any} value */
+  value(value) {
+    if (this === HoltError) return value?.[ERROR_MARK] === true;
+    return Function.prototype[Symbol.hasInstance].call(this, value);
+  }
+});
 function checkOptions(options, names) {
   if (typeof options !== "object" || options === null) {
     throw new HoltError("invalid", `the options are an object, not ${inspect(options)}; there are: ${names.join(", ")}`);
@@ -116,8 +125,13 @@ var Batches = class {
 };
 
 // src/maps.mjs
-var propertiesOf = /* @__PURE__ */ new WeakMap();
-var keptMaps = /* @__PURE__ */ new WeakSet();
+var { propertiesOf, keptMaps } = (
+  /** @type {any} */
+  globalThis[/* @__PURE__ */ Symbol.for("holt.maps")] ??= {
+    propertiesOf: /* @__PURE__ */ new WeakMap(),
+    keptMaps: /* @__PURE__ */ new WeakSet()
+  }
+);
 function nameOfKey(key) {
   return ["string", "number", "bigint", "boolean"].includes(typeof key) ? String(key) : void 0;
 }
@@ -964,6 +978,15 @@ var HoltError = class extends Error {
     this.fullQueue = void 0;
   }
 };
+var ERROR_MARK = /* @__PURE__ */ Symbol.for("holt.error");
+Object.defineProperty(HoltError.prototype, ERROR_MARK, { value: true });
+Object.defineProperty(HoltError, Symbol.hasInstance, {
+  /** @this {Function} @param {any} value */
+  value(value) {
+    if (this === HoltError) return value?.[ERROR_MARK] === true;
+    return Function.prototype[Symbol.hasInstance].call(this, value);
+  }
+});
 function refusal(status, answer) {
   let { code, error: message = \`the answer, with status \${status}, is not one of holt's API\` } = answer ?? {};
   if (status === 401) message += "; check the \`token\` of connect(), or HOLT_TOKEN";

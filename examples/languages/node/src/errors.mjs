@@ -21,6 +21,17 @@ export class HoltError extends Error {
   }
 }
 
+// A program may load both holt.mjs and holt.cjs, so `instanceof HoltError` tests for a mark that all copies of the class share.
+const ERROR_MARK = Symbol.for("holt.error");
+Object.defineProperty(HoltError.prototype, ERROR_MARK, { value: true });
+Object.defineProperty(HoltError, Symbol.hasInstance, {
+  /** @this {Function} @param {any} value */
+  value(value) {
+    if (this === HoltError) return value?.[ERROR_MARK] === true;
+    return Function.prototype[Symbol.hasInstance].call(this, value); // A subclass inherits this method, and keeps the usual test.
+  },
+});
+
 /** @param {object} options @param {string[]} names */
 export function checkOptions(options, names) {
   if (typeof options !== "object" || options === null) {

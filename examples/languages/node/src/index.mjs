@@ -1,5 +1,5 @@
 // Jobs, workflows and emitters of a holt cluster, over its HTTP API. The manual is docs/use/languages.md. Times are seconds.
-// After a change in this folder, run scripts/node-library.mjs, which writes holt.mjs and holt.d.mts.
+// After a change in this folder, run scripts/node-library.mjs, which writes holt.mjs, holt.cjs and their types.
 export { Client, connect } from "./client.mjs";
 export { Emitter } from "./emitter.mjs";
 export { HoltError } from "./errors.mjs";

@@ -3,11 +3,18 @@
 
 /** @typedef {Map<unknown, unknown>} AnyMap */
 
-/** @type {WeakMap<AnyMap, Map<string, unknown>>} For each Map that has arrived, its keys by the names of their properties. */
-const propertiesOf = new WeakMap();
+/**
+ * Copies of the library in one process share this, because one may send a Map that has arrived through another.
+ * @typedef {object} ArrivedMaps
+ * @property {WeakMap<AnyMap, Map<string, unknown>>} propertiesOf For each Map that has arrived, its keys by the names of their properties.
+ * @property {WeakSet<AnyMap>} keptMaps The Maps that have arrived with the keys 1 to n, as only a dict of Python does.
+ */
 
-/** @type {WeakSet<AnyMap>} The Maps that have arrived with the keys 1 to n, as only a dict of Python does. */
-const keptMaps = new WeakSet();
+/** @type {ArrivedMaps} */
+const { propertiesOf, keptMaps } = (/** @type {any} */ (globalThis)[Symbol.for("holt.maps")] ??= {
+  propertiesOf: new WeakMap(),
+  keptMaps: new WeakSet(),
+});
 
 /** @param {unknown} key @returns {string | undefined} */
 export function nameOfKey(key) {

@@ -1,0 +1,2420 @@
+// The library of holt for Node. Do not edit: scripts/node-library.mjs generates this file from the folder src.
+"use strict";
+var __create = Object.create;
+var __defProp = Object.defineProperty;
+var __getOwnPropDesc = Object.getOwnPropertyDescriptor;
+var __getOwnPropNames = Object.getOwnPropertyNames;
+var __getProtoOf = Object.getPrototypeOf;
+var __hasOwnProp = Object.prototype.hasOwnProperty;
+var __export = (target, all) => {
+  for (var name in all)
+    __defProp(target, name, { get: all[name], enumerable: true });
+};
+var __copyProps = (to, from, except, desc) => {
+  if (from && typeof from === "object" || typeof from === "function") {
+    for (let key of __getOwnPropNames(from))
+      if (!__hasOwnProp.call(to, key) && key !== except)
+        __defProp(to, key, { get: () => from[key], enumerable: !(desc = __getOwnPropDesc(from, key)) || desc.enumerable });
+  }
+  return to;
+};
+var __toESM = (mod, isNodeMode, target) => (target = mod != null ? __create(__getProtoOf(mod)) : {}, __copyProps(
+  // If the importer is in node compatibility mode or this is not an ESM
+  // file that has been converted to a CommonJS file using a Babel-
+  // compatible transform (i.e. "__esModule" has not been set), then set
+  // "default" to the CommonJS "module.exports" for node compatibility.
+  isNodeMode || !mod || !mod.__esModule ? __defProp(target, "default", { value: mod, enumerable: true }) : target,
+  mod
+));
+var __toCommonJS = (mod) => __copyProps(__defProp({}, "__esModule", { value: true }), mod);
+
+// src/index.mjs
+var index_exports = {};
+__export(index_exports, {
+  Client: () => Client,
+  Emitter: () => Emitter,
+  HoltError: () => HoltError,
+  Job: () => Job,
+  Queue: () => Queue,
+  TestNode: () => TestNode,
+  Worker: () => Worker,
+  Workflow: () => Workflow,
+  connect: () => connect,
+  startNode: () => startNode
+});
+module.exports = __toCommonJS(index_exports);
+
+// src/batches.mjs
+var import_promises = require("node:timers/promises");
+
+// src/errors.mjs
+var import_node_util = require("node:util");
+var HoltError = class extends Error {
+  /**
+   * @param {string} code One of holt's error codes, or "failed" for a job or run.
+   * @param {string} message
+   * @param {number} status That of HTTP, or 0 if no member has refused the request.
+   */
+  constructor(code, message, status = 0) {
+    super(message);
+    this.name = "HoltError";
+    this.code = code;
+    this.status = status;
+    this.mayHaveRun = false;
+    this.reason = void 0;
+    this.fullQueue = void 0;
+  }
+};
+var ERROR_MARK = /* @__PURE__ */ Symbol.for("holt.error");
+Object.defineProperty(HoltError.prototype, ERROR_MARK, { value: true });
+Object.defineProperty(HoltError, Symbol.hasInstance, {
+  /** @this {Function} @param {any} value */
+  value(value) {
+    if (this === HoltError) return value?.[ERROR_MARK] === true;
+    return Function.prototype[Symbol.hasInstance].call(this, value);
+  }
+});
+function checkOptions(options, names) {
+  if (typeof options !== "object" || options === null) {
+    throw new HoltError("invalid", `the options are an object, not ${(0, import_node_util.inspect)(options)}; there are: ${names.join(", ")}`);
+  }
+  const unknown = Object.keys(options).find((name) => !names.includes(name));
+  if (unknown) throw new HoltError("invalid", `there is no option '${unknown}'; there are: ${names.join(", ")}`);
+}
+function refusal(status, answer) {
+  let { code, error: message = `the answer, with status ${status}, is not one of holt's API` } = answer ?? {};
+  if (status === 401) message += "; check the `token` of connect(), or HOLT_TOKEN";
+  else if (status === 413 && !code) [code, message] = ["too_large", `${message}; send less, or raise the member's max_body_bytes`];
+  else if (status < 500 && ![408, 429].includes(status) && !code) {
+    [code, message] = ["invalid", `${message}; check the URL, and that the member runs with --api`];
+  }
+  const error = new HoltError(code ?? "unreachable", message, status);
+  error.mayHaveRun = answer?.may_have_run === true;
+  error.fullQueue = answer?.full_queue;
+  return error;
+}
+function breakdown({ code = "", message }, isSent) {
+  if (isSent) return new HoltError("unknown", message);
+  if (/CERT|SIGNATURE/.test(code)) return new HoltError("tls", `${message}; give connect() the authority's file as \`ca\`, or set HOLT_CA`);
+  return new HoltError("unreachable", `${message || code}; check the URL, and that the member runs with --http and --api`);
+}
+var isTransient = (error) => error instanceof HoltError && (error.code === "unreachable" || [0, 500, 503, 504].includes(error.status) && !["tls", "wrong_version"].includes(error.code));
+
+// src/time.mjs
+var SILENCE = 2;
+var POLL = 1;
+var WAIT_MAX = 20;
+var TICK = 0.05;
+var now = () => performance.now() / 1e3;
+
+// src/batches.mjs
+var BATCH_MAX = 1e3;
+var BATCH_BYTES = 512 * 1024;
+var mayAcceptPart = (error) => [400, 413].includes(error.status) || error.code === "wrong_version" || Boolean(error.fullQueue);
+function failOverdue(calls, { at, error }) {
+  const code = error.code === "unknown" ? "unreachable" : error.code;
+  const unsent = new HoltError(code, `nothing was sent, because an earlier request has timed out: ${error.message}`);
+  for (const call of calls) if (call.deadline <= at) call.reject(unsent);
+  return calls.filter((call) => !(call.deadline <= at));
+}
+var Batches = class {
+  /** @type {Map<string, Call[]>} */
+  #waiting = /* @__PURE__ */ new Map();
+  #isOrdered;
+  /** @param {{ isOrdered?: boolean }} [options] Without order, as for long polls, no request waits for an earlier one. */
+  constructor({ isOrdered = true } = {}) {
+    this.#isOrdered = isOrdered;
+  }
+  /**
+   * When a request gives up, the unsent calls that have waited for their `timeout` fail too.
+   * @param {string} key @param {any} item @param {number} size @param {Send} send @returns {Promise<any>}
+   */
+  add(key, item, size, send, timeout = Infinity) {
+    return new Promise((resolve, reject) => {
+      const [call, waiting] = [{ item, size, deadline: now() + timeout, resolve, reject }, this.#waiting.get(key)];
+      if (waiting) waiting.push(call);
+      else this.#drain(key, [call], send);
+    });
+  }
+  /** @param {string} key @param {Call[]} waiting @param {Send} send */
+  async #drain(key, waiting, send) {
+    this.#waiting.set(key, waiting);
+    let stall;
+    for (await (0, import_promises.setImmediate)(); waiting.length > 0; await (0, import_promises.setImmediate)()) {
+      let [count, size] = [1, waiting[0].size];
+      while (count < waiting.length && count < BATCH_MAX && (size += waiting[count].size) <= BATCH_BYTES) count++;
+      const sent = this.#send(waiting.splice(0, count), send, stall);
+      if (this.#isOrdered) stall = await sent;
+    }
+    this.#waiting.delete(key);
+  }
+  /** @param {Call[]} calls @param {Send} send @param {Stall} [stall] @returns {Promise<Stall | undefined>} The latest stall. */
+  async #send(calls, send, stall) {
+    if (stall) calls = failOverdue(calls, stall);
+    if (calls.length === 0) return stall;
+    try {
+      const answers = await send(calls.map((call) => call.item));
+      calls.forEach((call, i) => call.resolve(answers[i]));
+    } catch (error) {
+      if (calls.length > 1 && error instanceof HoltError && mayAcceptPart(error)) {
+        const sent = this.#send(calls.slice(0, calls.length >> 1), send, stall);
+        if (this.#isOrdered) stall = await sent;
+        stall = await this.#send(calls.slice(calls.length >> 1), send, stall);
+      } else {
+        for (const call of calls) call.reject(error);
+        if (error instanceof HoltError && isTransient(error) && !error.fullQueue) stall = { at: now(), error };
+      }
+    }
+    return stall;
+  }
+};
+
+// src/maps.mjs
+var { propertiesOf, keptMaps } = (
+  /** @type {any} */
+  globalThis[/* @__PURE__ */ Symbol.for("holt.maps")] ??= {
+    propertiesOf: /* @__PURE__ */ new WeakMap(),
+    keptMaps: /* @__PURE__ */ new WeakSet()
+  }
+);
+function nameOfKey(key) {
+  return ["string", "number", "bigint", "boolean"].includes(typeof key) ? String(key) : void 0;
+}
+function addProperty(map, key) {
+  const name = nameOfKey(key);
+  if (name === void 0 || name in Map.prototype) return;
+  if (typeof key !== "string" && map.has(name)) return;
+  const get = () => map.get(key);
+  const set = (value) => void map.set(key, value);
+  if (Reflect.defineProperty(map, name, { get, set, enumerable: false, configurable: true })) propertiesOf.get(map)?.set(name, key);
+}
+function removeProperty(map, key) {
+  const [name, properties] = [nameOfKey(key), propertiesOf.get(map)];
+  if (name === void 0 || !properties?.has(name) || !Object.is(properties.get(name), key)) return;
+  properties.delete(name);
+  Reflect.deleteProperty(map, name);
+  if (map.has(keyOfName(name))) addProperty(map, keyOfName(name));
+}
+function keyOfName(name) {
+  const number = Number(name);
+  return Number.isFinite(number) && String(number) === name ? number : name;
+}
+var METHODS = {
+  /** @this {AnyMap} @param {unknown} key @param {unknown} value */
+  set(key, value) {
+    Map.prototype.set.call(this, key, value);
+    addProperty(this, key);
+    return this;
+  },
+  /** @this {AnyMap} @param {unknown} key */
+  delete(key) {
+    const wasThere = Map.prototype.delete.call(this, key);
+    removeProperty(this, key);
+    return wasThere;
+  },
+  /** @this {AnyMap} */
+  clear() {
+    for (const key of this.keys()) this.delete(key);
+  }
+};
+function mapWithProperties(pairs) {
+  const map = new Map(pairs);
+  propertiesOf.set(map, /* @__PURE__ */ new Map());
+  if (pairs.every((_, i) => map.has(i + 1))) keptMaps.add(map);
+  for (const [name, value] of Object.entries(METHODS)) Object.defineProperty(map, name, { value, writable: true, configurable: true });
+  for (const key of map.keys()) addProperty(map, key);
+  return map;
+}
+function entriesToSend(map) {
+  const properties = propertiesOf.get(map);
+  if (!properties) return map;
+  const entries = new Map(map);
+  for (const [name, key] of properties) {
+    if (!Object.hasOwn(map, name)) entries.delete(key);
+  }
+  for (const [name, value] of Object.entries(map)) {
+    entries.set(properties.get(name) ?? keyOfName(name), value);
+  }
+  return entries;
+}
+function markIfKept(map, pairs) {
+  if (keptMaps.has(map) && Number.isSafeInteger(pairs[0][0])) pairs[0][0] = { $integer: String(pairs[0][0]) };
+  return pairs;
+}
+
+// src/decode.mjs
+var USER_FIELDS = /* @__PURE__ */ new Set(["body", "input", "key", "payload", "result", "value", "values"]);
+var NOT_FINITE = { nan: NaN, inf: Infinity, "-inf": -Infinity };
+function tableOf(pairs, textKeys) {
+  if (pairs.every(([key]) => typeof key === "string")) return Object.fromEntries(pairs);
+  if (textKeys) {
+    const names = new Set(pairs.map(([key]) => nameOfKey(key)));
+    if (names.size === pairs.length && !names.has(void 0)) return Object.fromEntries(pairs);
+  }
+  return mapWithProperties(pairs);
+}
+function fromExact(form, textKeys) {
+  if (typeof form !== "object" || form === null) return form;
+  if (Array.isArray(form)) return form.map((item) => fromExact(item, textKeys));
+  if ("$bytes" in form) return Buffer.from(form.$bytes, "base64");
+  if ("$integer" in form) return BigInt(form.$integer);
+  if ("$float" in form) return NOT_FINITE[form.$float] ?? Number(form.$float);
+  return tableOf(fromExact(form.$pairs ?? Object.entries(form), textKeys), textKeys);
+}
+function applyTwins(part, textKeys) {
+  if (typeof part !== "object" || part === null) return;
+  for (const name of Object.keys(part)) {
+    if (name.endsWith("_exact")) part[name.slice(0, -"_exact".length)] = fromExact(part[name], textKeys);
+    else if (!USER_FIELDS.has(name)) applyTwins(part[name], textKeys);
+  }
+}
+function restoreIntegers(answer, text) {
+  for (const name in answer) {
+    if (!Number.isInteger(answer[name]) || Number.isSafeInteger(answer[name])) continue;
+    const digits = text.match(`"${name}":(-?\\d+)[,}]`)?.[1];
+    if (digits) answer[name] = BigInt(digits);
+  }
+}
+function decodeAnswer(text, answer, textKeys = false) {
+  restoreIntegers(answer, text);
+  if (text.includes('_exact"')) applyTwins(answer, textKeys);
+  return answer;
+}
+
+// src/members.mjs
+var import_node_crypto = require("node:crypto");
+var import_promises2 = require("node:timers/promises");
+var import_node_util2 = require("node:util");
+
+// src/exchange.mjs
+var import_node_http = __toESM(require("node:http"), 1);
+var import_node_url = require("node:url");
+var PIECE_BYTES = 64 * 1024;
+var SLOW_LINK = 8 * 1024;
+var LATE_WAIT = 60;
+function upload(request, bytes, onProgress) {
+  request.write(bytes.subarray(0, PIECE_BYTES), (error) => {
+    if (error) return;
+    onProgress();
+    if (bytes.length > PIECE_BYTES) upload(request, bytes.subarray(PIECE_BYTES), onProgress);
+    else request.end();
+  });
+}
+function tryParse(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return void 0;
+  }
+}
+function readPreface(response, onArriving) {
+  let head = "";
+  response.on("data", function read(piece) {
+    head += piece;
+    if (!piece.includes("}")) return;
+    response.off("data", read);
+    const found = /^\{"arriving":(\{[^}]*\})/.exec(head);
+    if (!found) return;
+    const onEnd = onArriving(JSON.parse(found[1]));
+    response.on("close", () => onEnd(response.complete));
+  });
+}
+function exchange({ url, root, header, transport, agent }, address, outgoing, { silence, wait, stall }) {
+  const { method, path, headers, body = "", onLate, onArriving } = outgoing;
+  return new Promise((resolve, reject) => {
+    const { port, auth } = root;
+    const target = /^[\w/-]*$/.test(path) ? root.path + path : (0, import_node_url.urlToHttpOptions)(new URL(`${url}/v1${path}`)).path;
+    const request = transport.request({ host: address, port, auth, path: target, method, headers: { Host: header, ...headers }, agent });
+    const size = Buffer.byteLength(body);
+    let isSent = false;
+    let isLate = false;
+    let due = now() + silence;
+    let timer = lookAfter(silence);
+    function lookAfter(seconds) {
+      return setTimeout(() => setImmediate(look), Math.min(seconds, silence) * 1e3);
+    }
+    function look() {
+      if (request.destroyed) return;
+      if (now() >= due) {
+        const error = new Error("timed out");
+        fail(error);
+        const mayComeLate = onLate && isSent;
+        if (isLate || !mayComeLate) return void request.destroy(error);
+        isLate = true;
+        due = now() + LATE_WAIT;
+      }
+      timer = lookAfter(due - now());
+    }
+    function fail(error) {
+      reject(breakdown(error, isSent));
+    }
+    function onSent() {
+      isSent = true;
+      due = now() + silence + wait + Math.min(stall, size / SLOW_LINK);
+    }
+    function onResponse(response) {
+      const began = now();
+      let text = "";
+      due = began + silence + stall;
+      if (onArriving) readPreface(response, onArriving);
+      response.setEncoding("utf8").on("error", fail).on("data", (piece) => {
+        text += piece;
+        due = now() + silence + stall;
+      }).on("end", () => {
+        const answer = tryParse(text);
+        if (response.statusCode !== 200 || !answer) reject(refusal(response.statusCode ?? 0, answer));
+        else if (isLate) onLate?.({ answer, text, began });
+        else resolve({ answer, text, began });
+        if (!request.writableEnded) request.destroy();
+      });
+    }
+    request.on("response", onResponse).on("error", fail).on("close", () => clearTimeout(timer));
+    request.on("socket", (socket) => {
+      if (request.reusedSocket || socket.bytesRead > 0) onSent();
+      else socket.once(transport === import_node_http.default ? "connect" : "secureConnect", onSent);
+    });
+    if (size <= PIECE_BYTES) request.end(body);
+    else upload(request.setHeader("Content-Length", size), Buffer.from(body), onSent);
+  });
+}
+
+// src/failures.mjs
+var isUnconnected = (error) => error.code === "unreachable" && error.status === 0;
+var Failures = class {
+  /** @type {Map<string, { host: Host, address?: string, error: HoltError }>} A name that cannot be resolved has no address. */
+  #attempts = /* @__PURE__ */ new Map();
+  mayHaveRun = false;
+  /** @param {Host} host @param {string | undefined} address @param {HoltError} error */
+  add(host, address, error) {
+    this.#attempts.set(`${host.url} ${address}`, { host, address, error });
+    this.mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
+  }
+  /** Whether each address of a host that took a connection has shown a certificate that is not trusted. @param {Host} host */
+  isUntrusted(host) {
+    const connected = [...this.#attempts.values()].filter((each) => each.host.url === host.url && !isUnconnected(each.error));
+    return connected.length > 0 && connected.every((each) => each.error.code === "tls");
+  }
+  /** @param {string} code It counts if no member has refused the request. @param {HoltError} [last] */
+  summary(code, last) {
+    const attempts = [...this.#attempts.values()];
+    const reasons = attempts.map(({ host, address, error }) => `${host.label(address)}: ${error.message}`).join("; ");
+    if (this.mayHaveRun) return new HoltError("unknown", `no member has confirmed the request, which may have been done (${reasons})`);
+    const refusal2 = [last, ...attempts.map((each) => each.error)].find((each) => each?.status && each.code !== "unreachable");
+    return new HoltError(refusal2?.code ?? code, `no member has taken the request (${reasons})`);
+  }
+};
+
+// src/hosts.mjs
+var import_node_dns = __toESM(require("node:dns"), 1);
+var import_node_fs = require("node:fs");
+var import_node_http2 = __toESM(require("node:http"), 1);
+var import_node_https = __toESM(require("node:https"), 1);
+var import_node_net = require("node:net");
+var import_node_url2 = require("node:url");
+var IDLE_MAX = 32;
+var Host = class {
+  /** @type {string[]} Requests go to the first. One that fails becomes the last. */
+  addresses = [];
+  #name;
+  #hasFailed = false;
+  // An address has failed since the last lookup.
+  /** @type {Promise<void> | undefined} All requests share the lookup that is in flight. */
+  #lookup;
+  /** @param {string} url @param {string} [ca] */
+  constructor(url, ca) {
+    this.url = String(url).trim().replace(/\/+$/, "");
+    if (!/^https?:\/\/[^/]/.test(this.url)) {
+      throw new HoltError("invalid", `'${this.url}' is not the URL of a member; write it as http://127.0.0.1:8080`);
+    }
+    const parsed = new URL(`${this.url}/v1`);
+    const options = { keepAlive: true, maxFreeSockets: IDLE_MAX };
+    this.root = (0, import_node_url2.urlToHttpOptions)(parsed);
+    this.header = parsed.host;
+    this.transport = parsed.protocol === "http:" ? import_node_http2.default : import_node_https.default;
+    this.agent = this.transport === import_node_http2.default ? new import_node_http2.default.Agent(options) : new import_node_https.default.Agent({ ...options, ca: ca ? (0, import_node_fs.readFileSync)(ca) : void 0 });
+    this.#name = this.root.hostname ?? "";
+  }
+  /**
+   * The address for the next attempt. The name is resolved after a failure, and when no connection is idle.
+   * @param {Set<string>} tried @param {number} seconds
+   */
+  async choose(tried, seconds) {
+    if ((0, import_node_net.isIP)(this.#name)) return this.#name;
+    try {
+      if (this.#hasFailed || !this.#hasIdleConnection()) await this.#resolveWithin(seconds);
+    } catch (error) {
+      if (this.addresses.length === 0) throw breakdown(
+        /** @type {Error} */
+        error,
+        false
+      );
+    }
+    return this.addresses.find((address) => !tried.has(address)) ?? this.addresses[0];
+  }
+  /** @param {string} address */
+  leave(address) {
+    this.#hasFailed = true;
+    if (this.addresses.includes(address)) this.addresses = [...this.addresses.filter((each) => each !== address), address];
+  }
+  /** @param {string} [address] */
+  label(address) {
+    return address && this.addresses.length > 1 ? `${this.url} (${address})` : this.url;
+  }
+  #hasIdleConnection() {
+    return Object.values(this.agent.freeSockets).some((sockets) => sockets?.[0]?.remoteAddress === this.addresses[0]);
+  }
+  /** After a long computation the timer is due, but the answer may be there: the loop reads first. @param {number} seconds */
+  #resolveWithin(seconds) {
+    this.#hasFailed = false;
+    const lookup = this.#lookup ??= this.#resolve().finally(() => this.#lookup = void 0);
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(() => setImmediate(() => reject(new Error(`the lookup of ${this.#name} has timed out`))), seconds * 1e3);
+      lookup.then(resolve, reject).finally(() => clearTimeout(timer));
+    });
+  }
+  async #resolve() {
+    const answers = await new Promise((resolve, reject) => {
+      import_node_dns.default.lookup(this.#name, { all: true }, (error, all) => error ? reject(error) : resolve(all));
+    });
+    const found = answers.map((answer) => answer.address);
+    if (found.length === 0) throw new Error(`${this.#name} has no address`);
+    this.addresses = [.../* @__PURE__ */ new Set([...this.addresses.filter((address) => found.includes(address)), ...found])];
+  }
+};
+
+// src/traced-body.mjs
+function withCarrier(object, carrier) {
+  if (!carrier || object === "{}") return object;
+  return `${object.slice(0, -1)},${JSON.stringify(carrier).slice(1)}`;
+}
+var TracedBody = class {
+  /** @type {"traced" | "plain" | "committed"} */
+  #state = "traced";
+  #traced;
+  #plain;
+  /** @param {string} traced @param {string} plain */
+  constructor(traced, plain) {
+    this.#traced = traced;
+    this.#plain = plain;
+  }
+  /** One attempt at one member. @param {(body: string) => Promise<Reply>} post @returns {Promise<Reply>} */
+  async send(post) {
+    try {
+      return await post(this.#state === "plain" ? this.#plain : this.#traced);
+    } catch (error) {
+      if (this.#state === "traced" && error.status === 413) {
+        this.#state = "plain";
+      } else if (this.#state === "plain" && error.status === 422) {
+        this.#state = "committed";
+      } else if (this.#state === "committed" && error.status === 413) {
+        throw new HoltError("unknown", "another member has taken the request, and this one cannot repeat its answer");
+      } else {
+        throw error;
+      }
+      return this.send(post);
+    }
+  }
+};
+
+// src/tracing.mjs
+var OTEL_API = /* @__PURE__ */ Symbol.for("opentelemetry.js.api.1");
+var SPAN_KEY = /* @__PURE__ */ Symbol.for("OpenTelemetry Context Key SPAN");
+var SUPPRESS_KEY = /* @__PURE__ */ Symbol.for("OpenTelemetry SDK Context Key SUPPRESS_TRACING");
+var SPAN_KINDS = { send: 3, process: 4 };
+var STATUS_ERROR = 2;
+var TRACEPARENT = /^00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})$/;
+var TRACESTATE = /^[ -~]{1,512}$/;
+var STATUS_MESSAGE_MAX = 1e3;
+var DATABASE_MESSAGE = /(postgres \S*?:\d+\/|postgres \S*?\/.*?:\d+\/|connection to server .*? failed: \S+: \w{5}|redis \S+:\d+|its store refused).+/s;
+var registered = () => (
+  /** @type {any} */
+  globalThis[OTEL_API]
+);
+var newContext = (values) => ({
+  getValue: (key) => values.get(key),
+  setValue: (key, value) => newContext(new Map(values).set(key, value)),
+  deleteValue: (key) => newContext(new Map([...values].filter(([other]) => other !== key)))
+});
+var ROOT_CONTEXT = newContext(/* @__PURE__ */ new Map());
+var UNTRACED = ROOT_CONTEXT.setValue(SUPPRESS_KEY, true);
+function newTraceState(entries) {
+  const without = (key) => entries.filter((entry) => !entry.startsWith(`${key}=`));
+  return {
+    get: (key) => entries.find((entry) => entry.startsWith(`${key}=`))?.slice(key.length + 1),
+    set: (key, value) => newTraceState([`${key}=${value}`, ...without(key)]),
+    unset: (key) => newTraceState(without(key)),
+    serialize: () => entries.join(",")
+  };
+}
+function activeContext() {
+  const api = registered();
+  if (!api?.trace) return void 0;
+  return api.context?.active() ?? ROOT_CONTEXT;
+}
+function withContext(context, call) {
+  const manager = context && registered()?.context;
+  return manager ? manager.with(context, call) : call();
+}
+function carrierOf(context) {
+  const span = context?.getValue(SPAN_KEY);
+  if (!span || context?.getValue(SUPPRESS_KEY)) return void 0;
+  const { traceId, spanId, traceFlags, traceState } = span.spanContext();
+  const traceparent = `00-${traceId}-${spanId}-${(traceFlags & 255).toString(16).padStart(2, "0")}`.toLowerCase();
+  if (!TRACEPARENT.test(traceparent)) return void 0;
+  const tracestate = traceState?.serialize() ?? "";
+  return TRACESTATE.test(tracestate) ? { traceparent, tracestate } : { traceparent };
+}
+function commonContext(contexts) {
+  const traceIds = new Set(contexts.map((context) => context?.getValue(SPAN_KEY)?.spanContext().traceId));
+  if (traceIds.size > 1) return UNTRACED;
+  return contexts[0] ?? UNTRACED;
+}
+function parseCarrier({ traceparent = "", tracestate }) {
+  const [, traceId, spanId, flags] = TRACEPARENT.exec(traceparent) ?? [];
+  if (!traceId) return void 0;
+  const traceState = tracestate ? newTraceState(tracestate.split(",").map((entry) => entry.trim())) : void 0;
+  return { traceId, spanId, traceFlags: parseInt(flags, 16), traceState, isRemote: true };
+}
+function describeFailure(why) {
+  if (why instanceof HoltError) return { type: why.code, message: why.message };
+  if (why instanceof Error) return { type: why.name, message: String(why.message) };
+  return { type: "failed", message: typeof why === "string" ? why : "" };
+}
+var JobSpan = class {
+  #span;
+  /** @type {unknown[]} */
+  #failures = [];
+  /** Without `span` it records nothing, and hands the parent's context on. @param {Context} parent @param {any} [span] */
+  constructor(parent, span) {
+    this.#span = span;
+    this.context = span ? parent.setValue(SPAN_KEY, span) : parent;
+  }
+  /** @param {string} id */
+  identify(id) {
+    this.#span?.setAttribute("messaging.message.id", id);
+  }
+  /** The first failure counts. @param {unknown} why */
+  fail(why) {
+    this.#failures.push(why);
+  }
+  /** Later calls do nothing. */
+  end() {
+    const span = this.#span;
+    this.#span = void 0;
+    try {
+      if (this.#failures.length > 0) {
+        const { type, message } = describeFailure(this.#failures[0]);
+        span?.setAttribute("error.type", type);
+        span?.setStatus({ code: STATUS_ERROR, message: message.slice(0, STATUS_MESSAGE_MAX).replace(DATABASE_MESSAGE, "$1\u2026") });
+      }
+      span?.end();
+    } catch {
+    }
+  }
+};
+function beginSpan(operation, queue, parent, more) {
+  const attributes = {
+    "messaging.system": "holt",
+    "messaging.operation.name": operation,
+    "messaging.operation.type": operation,
+    "messaging.destination.name": queue,
+    ...Object.fromEntries(Object.entries(more).filter(([, value]) => value != null))
+  };
+  try {
+    const options = { kind: SPAN_KINDS[operation], attributes };
+    return new JobSpan(parent, registered().trace.getTracer("holt").startSpan(`${operation} ${queue}`, options, parent));
+  } catch {
+    return new JobSpan(parent);
+  }
+}
+function beginSend(queue, tenant) {
+  const parent = activeContext();
+  return parent && beginSpan("send", queue, parent, { "holt.tenant": tenant });
+}
+function beginProcess(queue, job) {
+  if (!registered()?.trace) return void 0;
+  const attributes = { "messaging.message.id": job.id, "holt.attempt": job.attempts, "holt.tenant": job.tenant };
+  const remote = parseCarrier(job);
+  if (!remote) return beginSpan("process", queue, ROOT_CONTEXT, attributes);
+  const parent = ROOT_CONTEXT.setValue(SPAN_KEY, { spanContext: () => remote, isRecording: () => false });
+  return beginSpan("process", queue, parent, attributes);
+}
+
+// src/members.mjs
+function pathOf(kind, name) {
+  const hasNoText = typeof name === "object" && /^\[object \w+\]$/.test(String(name));
+  const isMissing = name == null || Number.isNaN(name);
+  if (isMissing || hasNoText || typeof name === "function") {
+    throw new HoltError("invalid", `the name of ${kind === "emitter" ? "an" : "a"} ${kind} is a text, not ${(0, import_node_util2.inspect)(name, { depth: -1 })}`);
+  }
+  return `/${kind}s/${encodeURIComponent(name)}`;
+}
+var Members = class {
+  #hosts;
+  #current = 0;
+  /** @type {Record<string, string>} */
+  #headers = { "Content-Type": "application/json" };
+  /** @param {Access} access */
+  constructor(access) {
+    if (access.token) this.#headers.Authorization = `Bearer ${access.token.trim()}`;
+    this.#hosts = access.urls.map((url) => new Host(url, access.ca));
+    this.access = access;
+  }
+  /**
+   * @param {Omit<Outgoing, "headers"> & { tracedBody?: string }} outgoing `tracedBody` is `body` with the fields of a trace.
+   * @param {{ once?: boolean, wait?: number, silence?: number, goesOn?: GoesOn, context?: Context }} options `wait` is the time that the
+   *   operation may take. Without `context`, the request belongs to no trace.
+   * @returns {Promise<Reply>}
+   */
+  send({ method, path, body = "", tracedBody = body, onLate, onArriving }, options) {
+    const { once = false, wait = 0, silence = SILENCE, goesOn = () => true, context = UNTRACED } = options;
+    const headers = { ...this.#headers, ...carrierOf(context) };
+    if (once && method !== "GET") {
+      headers["Idempotency-Key"] = (0, import_node_crypto.randomUUID)();
+      headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
+    }
+    const traced = tracedBody === body ? void 0 : new TracedBody(tracedBody, body);
+    return withContext(context, () => this.#insist({ method, path, headers, body, onLate, onArriving }, traced, wait, silence, goesOn));
+  }
+  close() {
+    for (const host of this.#hosts) host.agent.destroy();
+  }
+  /**
+   * A round visits each host, and a visit tries each address of the host.
+   * @param {Outgoing} outgoing @param {TracedBody | undefined} traced @param {number} wait @param {number} silence @param {GoesOn} goesOn
+   */
+  async #insist(outgoing, traced, wait, silence, goesOn) {
+    const [deadline, count] = [now() + wait + this.access.timeout, this.#hosts.length];
+    const failures = new Failures();
+    const visited = /* @__PURE__ */ new Set();
+    const tried = /* @__PURE__ */ new Set();
+    for (let index = this.#current, visits = 0; ; ) {
+      const host = this.#hosts[index];
+      let address;
+      try {
+        const left = Math.max(TICK, deadline - now());
+        const seconds = Math.max(TICK, Math.min(silence, left, this.access.timeout));
+        const chosen = address = await host.choose(tried, seconds);
+        const stall = this.access.timeout / Math.max(count, host.addresses.length);
+        const limits = { silence: seconds, wait: Math.min(wait, left), stall };
+        if (traced) return await traced.send((body) => exchange(host, chosen, { ...outgoing, body }, limits));
+        return await exchange(host, chosen, outgoing, limits);
+      } catch (error) {
+        if (!(error instanceof HoltError) || error.code !== "tls" && !isTransient(error)) throw error;
+        const isFinal = error.code === "timeout" || error.mayHaveRun;
+        if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
+        failures.add(host, address, error);
+        if (error.fullQueue && !failures.mayHaveRun) throw error;
+        if (address) {
+          host.leave(address);
+          tried.add(address);
+        }
+        const hasMore = address !== void 0 && host.addresses.some((each) => !tried.has(each));
+        if (hasMore && isUnconnected(error)) continue;
+        if (!hasMore) {
+          visited.add(index);
+          if (this.#current === index) this.#current = (index + 1) % count;
+        }
+        const haveAllFailed = visited.size === count;
+        if (haveAllFailed && this.#hosts.every((each) => failures.isUntrusted(each))) throw failures.summary("tls");
+        const failed = failures.summary(error.code, error);
+        if (now() >= deadline || !goesOn(failed, haveAllFailed)) throw failed;
+        if (hasMore) continue;
+      }
+      if (++visits % count === 0) {
+        silence *= 2;
+        await (0, import_promises2.setTimeout)(Math.min(1, TICK * visits) * (500 + 500 * Math.random()));
+      }
+      index = this.#current;
+      tried.clear();
+    }
+  }
+};
+
+// src/emitter.mjs
+var Emitter = class {
+  /** @param {Client} client @param {string} name */
+  constructor(client, name) {
+    this.client = client;
+    this.name = name;
+  }
+  /**
+   * Publish an event at most once, and wait for its subscribers. Those that fail or do not respond are in the result.
+   * @param {string} event @param {...unknown} values @returns {Promise<Published>}
+   */
+  async publish(event, ...values) {
+    return this.client.request("POST", `${pathOf("emitter", this.name)}/publish`, { event, values }).catch((error) => {
+      if (error.code === "unknown") error.mayHaveRun = true;
+      throw error;
+    });
+  }
+  /** The subscriptions to one event, or to all. @param {string} [event] @returns {Promise<Subscriber[]>} */
+  async subscribers(event) {
+    return (await this.client.request("GET", `${pathOf("emitter", this.name)}/subscribers`, { event })).subscribers;
+  }
+};
+
+// src/encode.mjs
+var import_node_util3 = require("node:util");
+var DEPTH_MAX = 200;
+var FIELDS_WITH_TWINS = /* @__PURE__ */ new Set(["body", "input", "payload", "results", "value", "values"]);
+var unfit = (value, advice) => new HoltError("invalid", `holt cannot carry ${(0, import_node_util3.inspect)(value, { depth: 0 }).slice(0, 200)}; ${advice}`);
+var isPlainNumber = (number) => Math.abs(number) <= Number.MAX_SAFE_INTEGER && !Object.is(number, -0);
+function isPlain(value, depth = 0) {
+  if (typeof value === "string" || typeof value === "boolean") return true;
+  if (typeof value === "number") return isPlainNumber(value);
+  if (value == null) return true;
+  if (typeof value !== "object") return false;
+  if (depth > DEPTH_MAX || value.toJSON) return false;
+  if (Array.isArray(value)) return value.every((item) => isPlain(item, depth + 1));
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  for (const name in value) if (!isPlain(value[name], depth + 1)) return false;
+  return true;
+}
+function digitsOf(integer) {
+  if (BigInt.asIntN(64, integer) !== integer) throw unfit(integer, "an integer has 64 bits with its sign, so send it as a text");
+  return String(integer);
+}
+function floatText(number) {
+  if (Number.isNaN(number)) return "nan";
+  if (!Number.isFinite(number)) return number > 0 ? "inf" : "-inf";
+  return number === 0 ? "-0.0" : number.toExponential();
+}
+function identityOf(key) {
+  if (typeof key === "string" || import_node_util3.types.isUint8Array(key)) return Buffer.from(key).toString("latin1");
+  return typeof key === "number" && Number.isInteger(key) ? BigInt(key) : key;
+}
+function checkKeys(map) {
+  const keys = new Set(Array.from(map.keys(), identityOf));
+  if (keys.size < map.size) throw unfit(map, "two of its keys are the same number or the same bytes");
+  if ([null, void 0, NaN].some((key) => keys.has(key))) throw unfit(map, "a key cannot be null, undefined or NaN");
+}
+var warnedKinds = /* @__PURE__ */ new Set();
+var kindOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
+function warnOfLoss(value) {
+  const kind = kindOf(value);
+  if (warnedKinds.has(kind)) return;
+  warnedKinds.add(kind);
+  console.error(`holt: a value of type ${kind} is sent as JSON.stringify writes it, which loses content; convert it to plain data`);
+}
+function hidesContent(object) {
+  if (kindOf(object) === "Object") return false;
+  if (ArrayBuffer.isView(object) || import_node_util3.types.isNativeError(object)) return true;
+  return Object.keys(object).length === 0;
+}
+function applyToJSON(value, key, walk) {
+  if (typeof value?.toJSON !== "function" || import_node_util3.types.isUint8Array(value)) return value;
+  if (import_node_util3.types.isDate(value) && Number.isNaN(value.getTime())) walk.onLoss(value);
+  return value.toJSON(String(key));
+}
+function containerForm(object, walk) {
+  if (Array.isArray(object)) return Array.from(object, (item, i) => exactForm(item, i, walk));
+  if (import_node_util3.types.isSet(object)) throw unfit(object, "convert it to an array");
+  if (import_node_util3.types.isMap(object)) {
+    const entries = entriesToSend(object);
+    checkKeys(entries);
+    return entries.size > 0 ? { $pairs: markIfKept(object, exactForm([...entries], "", walk)) } : {};
+  }
+  if (hidesContent(object)) walk.onLoss(object);
+  const forms = Object.entries(object).map(([name, item]) => (
+    /** @type {const} */
+    [name, exactForm(item, name, walk)]
+  ));
+  const pairs = forms.filter(([, form]) => form !== void 0);
+  return pairs.some(([name]) => name.startsWith("$")) ? { $pairs: pairs } : Object.fromEntries(pairs);
+}
+function exactForm(given, key, walk) {
+  let value = applyToJSON(given, key, walk);
+  if (import_node_util3.types.isBoxedPrimitive(value)) value = value.valueOf();
+  if (value == null) return value;
+  if (typeof value === "string" || typeof value === "boolean") return value;
+  if (typeof value === "number") return isPlainNumber(value) ? value : { $float: floatText(value) };
+  if (typeof value === "bigint") return { $integer: digitsOf(value) };
+  if (typeof value !== "object") return void walk.onLoss(value);
+  if (import_node_util3.types.isUint8Array(value)) return { $bytes: Buffer.from(value).toString("base64") };
+  if (walk.parents.includes(value)) throw unfit(value, "it contains itself");
+  if (walk.parents.length > DEPTH_MAX) throw unfit(value, "it is nested too deeply");
+  walk.parents.push(value);
+  const form = containerForm(value, walk);
+  walk.parents.pop();
+  return form;
+}
+function stringify(form) {
+  const text = JSON.stringify(form);
+  if (text.includes("\\ud") && text.replaceAll("\\\\", "").includes("\\ud")) throw unfit(form, "a text has half of a surrogate pair");
+  return text;
+}
+function encodeValue(value, onLoss = warnOfLoss) {
+  if (isPlain(value)) return { text: stringify(value), needsTwin: false };
+  const text = stringify(exactForm(value, "", { parents: [], onLoss }) ?? null);
+  return { text, needsTwin: text.includes('{"$') };
+}
+function encodeField(name, value) {
+  const label = JSON.stringify(name);
+  const wholes = name === "values" && Array.isArray(value) ? value : [value];
+  if (wholes.some((whole) => typeof whole === "function")) throw unfit(value, "call the function, and send what it returns");
+  if (wholes.some(import_node_util3.types.isPromise)) throw unfit(value, "await the promise");
+  if (typeof value === "bigint" && !("toJSON" in BigInt.prototype)) return `${label}:${digitsOf(value)}`;
+  if (name === "jobs" && Array.isArray(value)) return `${label}:[${value.map(encodeFields)}]`;
+  const hasTwin = FIELDS_WITH_TWINS.has(name) || import_node_util3.types.isUint8Array(value);
+  if (!hasTwin && Number.isFinite(value)) return `${label}:${value}`;
+  const { text, needsTwin } = encodeValue(value);
+  if (!needsTwin) return `${label}:${text}`;
+  if (!hasTwin) throw unfit(value, `\`${name}\` takes only what JSON can say`);
+  return `${JSON.stringify(`${name}_exact`)}:${text}`;
+}
+function encodeFields(fields) {
+  if (isPlain(fields)) return stringify(fields);
+  if (typeof fields.toJSON === "function") fields = fields.toJSON("");
+  if (hidesContent(fields)) throw unfit(fields, "give the fields of a request as a plain object");
+  const given = Object.entries(fields).filter(([name, value]) => value !== void 0 && fields[`${name}_exact`] == null);
+  return `{${given.map(([name, value]) => encodeField(name, value))}}`;
+}
+function percentEncode(value) {
+  if (import_node_util3.types.isUint8Array(value)) return Buffer.from(value).toString("hex").replace(/../g, "%$&");
+  if (new RegExp("\\p{Surrogate}", "u").test(String(value))) throw unfit(value, "it has half of a surrogate pair");
+  return encodeURIComponent(String(value));
+}
+function encodeQuery(fields) {
+  const given = Object.entries(fields).filter(([, value]) => value != null);
+  return given.map((pair) => pair.map(percentEncode).join("=")).join("&");
+}
+
+// src/queue.mjs
+var import_node_os = require("node:os");
+var import_promises4 = require("node:timers/promises");
+
+// src/worker.mjs
+var import_promises3 = require("node:timers/promises");
+var import_node_util5 = require("node:util");
+var import_node_worker_threads = __toESM(require("node:worker_threads"), 1);
+
+// src/traceback.mjs
+var import_node_util4 = require("node:util");
+var STACK_MAX = 4e3;
+var ERRORS_MAX = 10;
+var isError = (value) => value instanceof Error || import_node_util4.types.isNativeError(value);
+function stackOf(error) {
+  const text = isError(error) ? String(error.stack ?? error) : (0, import_node_util4.inspect)(error, { depth: -1 });
+  return text.length > STACK_MAX ? `${text.slice(0, STACK_MAX / 2)}
+...
+${text.slice(-STACK_MAX / 2)}` : text;
+}
+function tracebackOf(thrown) {
+  if (!isError(thrown)) return void 0;
+  const errors = /* @__PURE__ */ new Set([thrown]);
+  try {
+    for (const error of errors) {
+      if (!isError(error) || errors.size >= ERRORS_MAX) continue;
+      if (error.cause != null) errors.add(error.cause);
+      if (error instanceof AggregateError) error.errors.forEach((each) => errors.add(each));
+    }
+    return [...errors].slice(0, ERRORS_MAX).map(stackOf).join("\nCaused by: ");
+  } catch {
+    return void 0;
+  }
+}
+
+// src/messages.mjs
+var encodeText = (text, length) => JSON.stringify(Buffer.from(text.slice(0, length).replaceAll("\0", " ")).toString());
+function failure(verb, why) {
+  const traceback = tracebackOf(why);
+  return { verb, fields: `"error":${encodeText(String(why), 4e3)}`, traceback: traceback && encodeText(traceback, 16e3) };
+}
+var ACK = { verb: "ack" };
+var GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };
+
+// src/job.mjs
+var Job = class {
+  /** @type {Step | undefined} */
+  _outcome;
+  _isCanceled = false;
+  /** @type {JobSpan | undefined} */
+  _span;
+  /** @type {AbortController | undefined} Few handlers ask for it, and it is costly. */
+  #controller;
+  /** @param {Reserved} fields */
+  constructor(fields) {
+    this.id = fields.id;
+    this.uniqueKey = fields.unique_key;
+    this.body = fields.body;
+    this.key = fields.key;
+    this.tenant = fields.tenant;
+    this.attempts = fields.attempts;
+    this.fence = fields.fence;
+    this.error = fields.error;
+  }
+  /** It throws, so that no request goes out without a key. @deprecated Use `uniqueKey`. @returns {never} */
+  get idempotencyKey() {
+    throw new HoltError("invalid", "a job has no idempotencyKey; give job.uniqueKey to other systems, or use job.id within one queue");
+  }
+  /** It aborts when the job has been taken from the handler, whose outcome then means nothing. @returns {AbortSignal} */
+  get signal() {
+    return (this.#controller ??= new AbortController()).signal;
+  }
+  /** The span ends here, because the handler may never return. @param {string} why */
+  _cancel(why) {
+    const reason = new HoltError("canceled", why);
+    this._isCanceled = true;
+    this._span?.fail(reason);
+    this._span?.end();
+    (this.#controller ??= new AbortController()).abort(reason);
+  }
+  /** When the handler has ended, the job waits so long and comes again. No attempt is spent. @param {number} seconds */
+  snooze(seconds) {
+    if (typeof seconds !== "number" || !(seconds >= 0 && seconds <= 365 * 86400)) {
+      throw new HoltError("invalid", `snooze takes seconds from 0 to a year, not '${seconds}'`);
+    }
+    this._outcome = { verb: "snooze", fields: `"seconds":${seconds}` };
+  }
+  /** When the handler has ended, the job becomes a dead letter, whatever attempts it has left. @param {unknown} why */
+  fail(why) {
+    this._outcome = failure("fail", why);
+    this._span?.fail(why);
+  }
+};
+
+// src/keeper-source.mjs
+var KEEPER_SOURCE = `"use strict";
+var __create = Object.create;
+var __defProp = Object.defineProperty;
+var __getOwnPropDesc = Object.getOwnPropertyDescriptor;
+var __getOwnPropNames = Object.getOwnPropertyNames;
+var __getProtoOf = Object.getPrototypeOf;
+var __hasOwnProp = Object.prototype.hasOwnProperty;
+var __copyProps = (to, from, except, desc) => {
+  if (from && typeof from === "object" || typeof from === "function") {
+    for (let key of __getOwnPropNames(from))
+      if (!__hasOwnProp.call(to, key) && key !== except)
+        __defProp(to, key, { get: () => from[key], enumerable: !(desc = __getOwnPropDesc(from, key)) || desc.enumerable });
+  }
+  return to;
+};
+var __toESM = (mod, isNodeMode, target) => (target = mod != null ? __create(__getProtoOf(mod)) : {}, __copyProps(
+  // If the importer is in node compatibility mode or this is not an ESM
+  // file that has been converted to a CommonJS file using a Babel-
+  // compatible transform (i.e. "__esModule" has not been set), then set
+  // "default" to the CommonJS "module.exports" for node compatibility.
+  isNodeMode || !mod || !mod.__esModule ? __defProp(target, "default", { value: mod, enumerable: true }) : target,
+  mod
+));
+
+// src/keeper.mjs
+var import_promises3 = require("node:timers/promises");
+var import_node_worker_threads = __toESM(require("node:worker_threads"), 1);
+
+// src/batches.mjs
+var import_promises = require("node:timers/promises");
+
+// src/errors.mjs
+var HoltError = class extends Error {
+  /**
+   * @param {string} code One of holt's error codes, or "failed" for a job or run.
+   * @param {string} message
+   * @param {number} status That of HTTP, or 0 if no member has refused the request.
+   */
+  constructor(code, message, status = 0) {
+    super(message);
+    this.name = "HoltError";
+    this.code = code;
+    this.status = status;
+    this.mayHaveRun = false;
+    this.reason = void 0;
+    this.fullQueue = void 0;
+  }
+};
+var ERROR_MARK = /* @__PURE__ */ Symbol.for("holt.error");
+Object.defineProperty(HoltError.prototype, ERROR_MARK, { value: true });
+Object.defineProperty(HoltError, Symbol.hasInstance, {
+  /** @this {Function} @param {any} value */
+  value(value) {
+    if (this === HoltError) return value?.[ERROR_MARK] === true;
+    return Function.prototype[Symbol.hasInstance].call(this, value);
+  }
+});
+function refusal(status, answer) {
+  let { code, error: message = \`the answer, with status \${status}, is not one of holt's API\` } = answer ?? {};
+  if (status === 401) message += "; check the \`token\` of connect(), or HOLT_TOKEN";
+  else if (status === 413 && !code) [code, message] = ["too_large", \`\${message}; send less, or raise the member's max_body_bytes\`];
+  else if (status < 500 && ![408, 429].includes(status) && !code) {
+    [code, message] = ["invalid", \`\${message}; check the URL, and that the member runs with --api\`];
+  }
+  const error = new HoltError(code ?? "unreachable", message, status);
+  error.mayHaveRun = answer?.may_have_run === true;
+  error.fullQueue = answer?.full_queue;
+  return error;
+}
+function breakdown({ code = "", message }, isSent) {
+  if (isSent) return new HoltError("unknown", message);
+  if (/CERT|SIGNATURE/.test(code)) return new HoltError("tls", \`\${message}; give connect() the authority's file as \\\`ca\\\`, or set HOLT_CA\`);
+  return new HoltError("unreachable", \`\${message || code}; check the URL, and that the member runs with --http and --api\`);
+}
+var isTransient = (error) => error instanceof HoltError && (error.code === "unreachable" || [0, 500, 503, 504].includes(error.status) && !["tls", "wrong_version"].includes(error.code));
+
+// src/time.mjs
+var SILENCE = 2;
+var POLL = 1;
+var TICK = 0.05;
+var now = () => performance.now() / 1e3;
+
+// src/batches.mjs
+var BATCH_MAX = 1e3;
+var BATCH_BYTES = 512 * 1024;
+var mayAcceptPart = (error) => [400, 413].includes(error.status) || error.code === "wrong_version" || Boolean(error.fullQueue);
+function failOverdue(calls, { at, error }) {
+  const code = error.code === "unknown" ? "unreachable" : error.code;
+  const unsent = new HoltError(code, \`nothing was sent, because an earlier request has timed out: \${error.message}\`);
+  for (const call of calls) if (call.deadline <= at) call.reject(unsent);
+  return calls.filter((call) => !(call.deadline <= at));
+}
+var Batches = class {
+  /** @type {Map<string, Call[]>} */
+  #waiting = /* @__PURE__ */ new Map();
+  #isOrdered;
+  /** @param {{ isOrdered?: boolean }} [options] Without order, as for long polls, no request waits for an earlier one. */
+  constructor({ isOrdered = true } = {}) {
+    this.#isOrdered = isOrdered;
+  }
+  /**
+   * When a request gives up, the unsent calls that have waited for their \`timeout\` fail too.
+   * @param {string} key @param {any} item @param {number} size @param {Send} send @returns {Promise<any>}
+   */
+  add(key, item, size, send, timeout = Infinity) {
+    return new Promise((resolve, reject) => {
+      const [call, waiting] = [{ item, size, deadline: now() + timeout, resolve, reject }, this.#waiting.get(key)];
+      if (waiting) waiting.push(call);
+      else this.#drain(key, [call], send);
+    });
+  }
+  /** @param {string} key @param {Call[]} waiting @param {Send} send */
+  async #drain(key, waiting, send) {
+    this.#waiting.set(key, waiting);
+    let stall;
+    for (await (0, import_promises.setImmediate)(); waiting.length > 0; await (0, import_promises.setImmediate)()) {
+      let [count, size] = [1, waiting[0].size];
+      while (count < waiting.length && count < BATCH_MAX && (size += waiting[count].size) <= BATCH_BYTES) count++;
+      const sent = this.#send(waiting.splice(0, count), send, stall);
+      if (this.#isOrdered) stall = await sent;
+    }
+    this.#waiting.delete(key);
+  }
+  /** @param {Call[]} calls @param {Send} send @param {Stall} [stall] @returns {Promise<Stall | undefined>} The latest stall. */
+  async #send(calls, send, stall) {
+    if (stall) calls = failOverdue(calls, stall);
+    if (calls.length === 0) return stall;
+    try {
+      const answers = await send(calls.map((call) => call.item));
+      calls.forEach((call, i) => call.resolve(answers[i]));
+    } catch (error) {
+      if (calls.length > 1 && error instanceof HoltError && mayAcceptPart(error)) {
+        const sent = this.#send(calls.slice(0, calls.length >> 1), send, stall);
+        if (this.#isOrdered) stall = await sent;
+        stall = await this.#send(calls.slice(calls.length >> 1), send, stall);
+      } else {
+        for (const call of calls) call.reject(error);
+        if (error instanceof HoltError && isTransient(error) && !error.fullQueue) stall = { at: now(), error };
+      }
+    }
+    return stall;
+  }
+};
+
+// src/members.mjs
+var import_node_crypto = require("node:crypto");
+var import_promises2 = require("node:timers/promises");
+
+// src/exchange.mjs
+var import_node_http = __toESM(require("node:http"), 1);
+var import_node_url = require("node:url");
+var PIECE_BYTES = 64 * 1024;
+var SLOW_LINK = 8 * 1024;
+var LATE_WAIT = 60;
+function upload(request, bytes, onProgress) {
+  request.write(bytes.subarray(0, PIECE_BYTES), (error) => {
+    if (error) return;
+    onProgress();
+    if (bytes.length > PIECE_BYTES) upload(request, bytes.subarray(PIECE_BYTES), onProgress);
+    else request.end();
+  });
+}
+function tryParse(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return void 0;
+  }
+}
+function readPreface(response, onArriving) {
+  let head = "";
+  response.on("data", function read(piece) {
+    head += piece;
+    if (!piece.includes("}")) return;
+    response.off("data", read);
+    const found = /^\\{"arriving":(\\{[^}]*\\})/.exec(head);
+    if (!found) return;
+    const onEnd = onArriving(JSON.parse(found[1]));
+    response.on("close", () => onEnd(response.complete));
+  });
+}
+function exchange({ url, root, header, transport, agent }, address, outgoing, { silence, wait, stall }) {
+  const { method, path, headers, body = "", onLate, onArriving } = outgoing;
+  return new Promise((resolve, reject) => {
+    const { port, auth } = root;
+    const target = /^[\\w/-]*$/.test(path) ? root.path + path : (0, import_node_url.urlToHttpOptions)(new URL(\`\${url}/v1\${path}\`)).path;
+    const request = transport.request({ host: address, port, auth, path: target, method, headers: { Host: header, ...headers }, agent });
+    const size = Buffer.byteLength(body);
+    let isSent = false;
+    let isLate = false;
+    let due = now() + silence;
+    let timer = lookAfter(silence);
+    function lookAfter(seconds) {
+      return setTimeout(() => setImmediate(look), Math.min(seconds, silence) * 1e3);
+    }
+    function look() {
+      if (request.destroyed) return;
+      if (now() >= due) {
+        const error = new Error("timed out");
+        fail(error);
+        const mayComeLate = onLate && isSent;
+        if (isLate || !mayComeLate) return void request.destroy(error);
+        isLate = true;
+        due = now() + LATE_WAIT;
+      }
+      timer = lookAfter(due - now());
+    }
+    function fail(error) {
+      reject(breakdown(error, isSent));
+    }
+    function onSent() {
+      isSent = true;
+      due = now() + silence + wait + Math.min(stall, size / SLOW_LINK);
+    }
+    function onResponse(response) {
+      const began = now();
+      let text = "";
+      due = began + silence + stall;
+      if (onArriving) readPreface(response, onArriving);
+      response.setEncoding("utf8").on("error", fail).on("data", (piece) => {
+        text += piece;
+        due = now() + silence + stall;
+      }).on("end", () => {
+        const answer = tryParse(text);
+        if (response.statusCode !== 200 || !answer) reject(refusal(response.statusCode ?? 0, answer));
+        else if (isLate) onLate?.({ answer, text, began });
+        else resolve({ answer, text, began });
+        if (!request.writableEnded) request.destroy();
+      });
+    }
+    request.on("response", onResponse).on("error", fail).on("close", () => clearTimeout(timer));
+    request.on("socket", (socket) => {
+      if (request.reusedSocket || socket.bytesRead > 0) onSent();
+      else socket.once(transport === import_node_http.default ? "connect" : "secureConnect", onSent);
+    });
+    if (size <= PIECE_BYTES) request.end(body);
+    else upload(request.setHeader("Content-Length", size), Buffer.from(body), onSent);
+  });
+}
+
+// src/failures.mjs
+var isUnconnected = (error) => error.code === "unreachable" && error.status === 0;
+var Failures = class {
+  /** @type {Map<string, { host: Host, address?: string, error: HoltError }>} A name that cannot be resolved has no address. */
+  #attempts = /* @__PURE__ */ new Map();
+  mayHaveRun = false;
+  /** @param {Host} host @param {string | undefined} address @param {HoltError} error */
+  add(host, address, error) {
+    this.#attempts.set(\`\${host.url} \${address}\`, { host, address, error });
+    this.mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
+  }
+  /** Whether each address of a host that took a connection has shown a certificate that is not trusted. @param {Host} host */
+  isUntrusted(host) {
+    const connected = [...this.#attempts.values()].filter((each) => each.host.url === host.url && !isUnconnected(each.error));
+    return connected.length > 0 && connected.every((each) => each.error.code === "tls");
+  }
+  /** @param {string} code It counts if no member has refused the request. @param {HoltError} [last] */
+  summary(code, last) {
+    const attempts = [...this.#attempts.values()];
+    const reasons = attempts.map(({ host, address, error }) => \`\${host.label(address)}: \${error.message}\`).join("; ");
+    if (this.mayHaveRun) return new HoltError("unknown", \`no member has confirmed the request, which may have been done (\${reasons})\`);
+    const refusal2 = [last, ...attempts.map((each) => each.error)].find((each) => each?.status && each.code !== "unreachable");
+    return new HoltError(refusal2?.code ?? code, \`no member has taken the request (\${reasons})\`);
+  }
+};
+
+// src/hosts.mjs
+var import_node_dns = __toESM(require("node:dns"), 1);
+var import_node_fs = require("node:fs");
+var import_node_http2 = __toESM(require("node:http"), 1);
+var import_node_https = __toESM(require("node:https"), 1);
+var import_node_net = require("node:net");
+var import_node_url2 = require("node:url");
+var IDLE_MAX = 32;
+var Host = class {
+  /** @type {string[]} Requests go to the first. One that fails becomes the last. */
+  addresses = [];
+  #name;
+  #hasFailed = false;
+  // An address has failed since the last lookup.
+  /** @type {Promise<void> | undefined} All requests share the lookup that is in flight. */
+  #lookup;
+  /** @param {string} url @param {string} [ca] */
+  constructor(url, ca) {
+    this.url = String(url).trim().replace(/\\/+$/, "");
+    if (!/^https?:\\/\\/[^/]/.test(this.url)) {
+      throw new HoltError("invalid", \`'\${this.url}' is not the URL of a member; write it as http://127.0.0.1:8080\`);
+    }
+    const parsed = new URL(\`\${this.url}/v1\`);
+    const options = { keepAlive: true, maxFreeSockets: IDLE_MAX };
+    this.root = (0, import_node_url2.urlToHttpOptions)(parsed);
+    this.header = parsed.host;
+    this.transport = parsed.protocol === "http:" ? import_node_http2.default : import_node_https.default;
+    this.agent = this.transport === import_node_http2.default ? new import_node_http2.default.Agent(options) : new import_node_https.default.Agent({ ...options, ca: ca ? (0, import_node_fs.readFileSync)(ca) : void 0 });
+    this.#name = this.root.hostname ?? "";
+  }
+  /**
+   * The address for the next attempt. The name is resolved after a failure, and when no connection is idle.
+   * @param {Set<string>} tried @param {number} seconds
+   */
+  async choose(tried, seconds) {
+    if ((0, import_node_net.isIP)(this.#name)) return this.#name;
+    try {
+      if (this.#hasFailed || !this.#hasIdleConnection()) await this.#resolveWithin(seconds);
+    } catch (error) {
+      if (this.addresses.length === 0) throw breakdown(
+        /** @type {Error} */
+        error,
+        false
+      );
+    }
+    return this.addresses.find((address) => !tried.has(address)) ?? this.addresses[0];
+  }
+  /** @param {string} address */
+  leave(address) {
+    this.#hasFailed = true;
+    if (this.addresses.includes(address)) this.addresses = [...this.addresses.filter((each) => each !== address), address];
+  }
+  /** @param {string} [address] */
+  label(address) {
+    return address && this.addresses.length > 1 ? \`\${this.url} (\${address})\` : this.url;
+  }
+  #hasIdleConnection() {
+    return Object.values(this.agent.freeSockets).some((sockets) => sockets?.[0]?.remoteAddress === this.addresses[0]);
+  }
+  /** After a long computation the timer is due, but the answer may be there: the loop reads first. @param {number} seconds */
+  #resolveWithin(seconds) {
+    this.#hasFailed = false;
+    const lookup = this.#lookup ??= this.#resolve().finally(() => this.#lookup = void 0);
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(() => setImmediate(() => reject(new Error(\`the lookup of \${this.#name} has timed out\`))), seconds * 1e3);
+      lookup.then(resolve, reject).finally(() => clearTimeout(timer));
+    });
+  }
+  async #resolve() {
+    const answers = await new Promise((resolve, reject) => {
+      import_node_dns.default.lookup(this.#name, { all: true }, (error, all) => error ? reject(error) : resolve(all));
+    });
+    const found = answers.map((answer) => answer.address);
+    if (found.length === 0) throw new Error(\`\${this.#name} has no address\`);
+    this.addresses = [.../* @__PURE__ */ new Set([...this.addresses.filter((address) => found.includes(address)), ...found])];
+  }
+};
+
+// src/traced-body.mjs
+var TracedBody = class {
+  /** @type {"traced" | "plain" | "committed"} */
+  #state = "traced";
+  #traced;
+  #plain;
+  /** @param {string} traced @param {string} plain */
+  constructor(traced, plain) {
+    this.#traced = traced;
+    this.#plain = plain;
+  }
+  /** One attempt at one member. @param {(body: string) => Promise<Reply>} post @returns {Promise<Reply>} */
+  async send(post) {
+    try {
+      return await post(this.#state === "plain" ? this.#plain : this.#traced);
+    } catch (error) {
+      if (this.#state === "traced" && error.status === 413) {
+        this.#state = "plain";
+      } else if (this.#state === "plain" && error.status === 422) {
+        this.#state = "committed";
+      } else if (this.#state === "committed" && error.status === 413) {
+        throw new HoltError("unknown", "another member has taken the request, and this one cannot repeat its answer");
+      } else {
+        throw error;
+      }
+      return this.send(post);
+    }
+  }
+};
+
+// src/tracing.mjs
+var OTEL_API = /* @__PURE__ */ Symbol.for("opentelemetry.js.api.1");
+var SPAN_KEY = /* @__PURE__ */ Symbol.for("OpenTelemetry Context Key SPAN");
+var SUPPRESS_KEY = /* @__PURE__ */ Symbol.for("OpenTelemetry SDK Context Key SUPPRESS_TRACING");
+var TRACEPARENT = /^00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})$/;
+var TRACESTATE = /^[ -~]{1,512}$/;
+var registered = () => (
+  /** @type {any} */
+  globalThis[OTEL_API]
+);
+var newContext = (values) => ({
+  getValue: (key) => values.get(key),
+  setValue: (key, value) => newContext(new Map(values).set(key, value)),
+  deleteValue: (key) => newContext(new Map([...values].filter(([other]) => other !== key)))
+});
+var ROOT_CONTEXT = newContext(/* @__PURE__ */ new Map());
+var UNTRACED = ROOT_CONTEXT.setValue(SUPPRESS_KEY, true);
+function withContext(context, call) {
+  const manager = context && registered()?.context;
+  return manager ? manager.with(context, call) : call();
+}
+function carrierOf(context) {
+  const span = context?.getValue(SPAN_KEY);
+  if (!span || context?.getValue(SUPPRESS_KEY)) return void 0;
+  const { traceId, spanId, traceFlags, traceState } = span.spanContext();
+  const traceparent = \`00-\${traceId}-\${spanId}-\${(traceFlags & 255).toString(16).padStart(2, "0")}\`.toLowerCase();
+  if (!TRACEPARENT.test(traceparent)) return void 0;
+  const tracestate = traceState?.serialize() ?? "";
+  return TRACESTATE.test(tracestate) ? { traceparent, tracestate } : { traceparent };
+}
+
+// src/members.mjs
+var Members = class {
+  #hosts;
+  #current = 0;
+  /** @type {Record<string, string>} */
+  #headers = { "Content-Type": "application/json" };
+  /** @param {Access} access */
+  constructor(access) {
+    if (access.token) this.#headers.Authorization = \`Bearer \${access.token.trim()}\`;
+    this.#hosts = access.urls.map((url) => new Host(url, access.ca));
+    this.access = access;
+  }
+  /**
+   * @param {Omit<Outgoing, "headers"> & { tracedBody?: string }} outgoing \`tracedBody\` is \`body\` with the fields of a trace.
+   * @param {{ once?: boolean, wait?: number, silence?: number, goesOn?: GoesOn, context?: Context }} options \`wait\` is the time that the
+   *   operation may take. Without \`context\`, the request belongs to no trace.
+   * @returns {Promise<Reply>}
+   */
+  send({ method, path, body = "", tracedBody = body, onLate, onArriving }, options) {
+    const { once = false, wait = 0, silence = SILENCE, goesOn = () => true, context = UNTRACED } = options;
+    const headers = { ...this.#headers, ...carrierOf(context) };
+    if (once && method !== "GET") {
+      headers["Idempotency-Key"] = (0, import_node_crypto.randomUUID)();
+      headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
+    }
+    const traced = tracedBody === body ? void 0 : new TracedBody(tracedBody, body);
+    return withContext(context, () => this.#insist({ method, path, headers, body, onLate, onArriving }, traced, wait, silence, goesOn));
+  }
+  close() {
+    for (const host of this.#hosts) host.agent.destroy();
+  }
+  /**
+   * A round visits each host, and a visit tries each address of the host.
+   * @param {Outgoing} outgoing @param {TracedBody | undefined} traced @param {number} wait @param {number} silence @param {GoesOn} goesOn
+   */
+  async #insist(outgoing, traced, wait, silence, goesOn) {
+    const [deadline, count] = [now() + wait + this.access.timeout, this.#hosts.length];
+    const failures = new Failures();
+    const visited = /* @__PURE__ */ new Set();
+    const tried = /* @__PURE__ */ new Set();
+    for (let index = this.#current, visits = 0; ; ) {
+      const host = this.#hosts[index];
+      let address;
+      try {
+        const left = Math.max(TICK, deadline - now());
+        const seconds = Math.max(TICK, Math.min(silence, left, this.access.timeout));
+        const chosen = address = await host.choose(tried, seconds);
+        const stall = this.access.timeout / Math.max(count, host.addresses.length);
+        const limits = { silence: seconds, wait: Math.min(wait, left), stall };
+        if (traced) return await traced.send((body) => exchange(host, chosen, { ...outgoing, body }, limits));
+        return await exchange(host, chosen, outgoing, limits);
+      } catch (error) {
+        if (!(error instanceof HoltError) || error.code !== "tls" && !isTransient(error)) throw error;
+        const isFinal = error.code === "timeout" || error.mayHaveRun;
+        if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
+        failures.add(host, address, error);
+        if (error.fullQueue && !failures.mayHaveRun) throw error;
+        if (address) {
+          host.leave(address);
+          tried.add(address);
+        }
+        const hasMore = address !== void 0 && host.addresses.some((each) => !tried.has(each));
+        if (hasMore && isUnconnected(error)) continue;
+        if (!hasMore) {
+          visited.add(index);
+          if (this.#current === index) this.#current = (index + 1) % count;
+        }
+        const haveAllFailed = visited.size === count;
+        if (haveAllFailed && this.#hosts.every((each) => failures.isUntrusted(each))) throw failures.summary("tls");
+        const failed = failures.summary(error.code, error);
+        if (now() >= deadline || !goesOn(failed, haveAllFailed)) throw failed;
+        if (hasMore) continue;
+      }
+      if (++visits % count === 0) {
+        silence *= 2;
+        await (0, import_promises2.setTimeout)(Math.min(1, TICK * visits) * (500 + 500 * Math.random()));
+      }
+      index = this.#current;
+      tried.clear();
+    }
+  }
+};
+
+// src/traceback.mjs
+var import_node_util = require("node:util");
+var STACK_MAX = 4e3;
+var ERRORS_MAX = 10;
+var isError = (value) => value instanceof Error || import_node_util.types.isNativeError(value);
+function stackOf(error) {
+  const text = isError(error) ? String(error.stack ?? error) : (0, import_node_util.inspect)(error, { depth: -1 });
+  return text.length > STACK_MAX ? \`\${text.slice(0, STACK_MAX / 2)}
+...
+\${text.slice(-STACK_MAX / 2)}\` : text;
+}
+function tracebackOf(thrown) {
+  if (!isError(thrown)) return void 0;
+  const errors = /* @__PURE__ */ new Set([thrown]);
+  try {
+    for (const error of errors) {
+      if (!isError(error) || errors.size >= ERRORS_MAX) continue;
+      if (error.cause != null) errors.add(error.cause);
+      if (error instanceof AggregateError) error.errors.forEach((each) => errors.add(each));
+    }
+    return [...errors].slice(0, ERRORS_MAX).map(stackOf).join("\\nCaused by: ");
+  } catch {
+    return void 0;
+  }
+}
+
+// src/messages.mjs
+var encodeText = (text, length) => JSON.stringify(Buffer.from(text.slice(0, length).replaceAll("\\0", " ")).toString());
+function failure(verb, why) {
+  const traceback = tracebackOf(why);
+  return { verb, fields: \`"error":\${encodeText(String(why), 4e3)}\`, traceback: traceback && encodeText(traceback, 16e3) };
+}
+var ACK = { verb: "ack" };
+var GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };
+
+// src/keeper.mjs
+var WATCH_PAUSE = 0.2;
+var WATCH_WAIT = 5;
+var WATCH_MAX = 1e4;
+var LEAVING = 10;
+function newLease(text, visibility, began) {
+  return { text, id: text, visibility, timeout: void 0, began, renewed: began, due: Infinity, isRenewing: false, hasResult: false };
+}
+var needsRenewal = (lease, time) => time >= lease.renewed + lease.visibility / 3 && !lease.isRenewing;
+var Keeper = class {
+  #settings;
+  #port;
+  #members;
+  #batches = new Batches();
+  /** @type {Map<string, Lease>} */
+  #held = /* @__PURE__ */ new Map();
+  /** @type {Map<string, Lease>} Of canceled jobs whose handlers still run. */
+  #revoked = /* @__PURE__ */ new Map();
+  /** @type {Map<string, Lease>} Of jobs or acks that are on their way, which on a slow link may outlast a lease. */
+  #inTransit = /* @__PURE__ */ new Map();
+  #watchAt = 0;
+  // the earliest time of the next poll for cancels
+  #running = 0;
+  // handlers
+  #reporting = 0;
+  // outcomes that the cluster has not confirmed
+  #cutAt = Infinity;
+  // the end of \`drain\`, once the worker stops
+  #isTaking = true;
+  #isGathering = false;
+  // The next reserve waits for a word from the handlers' thread.
+  #isCutOff = false;
+  // a warning has said that no member answers
+  #wake = () => {
+  };
+  /** @type {HoltError | undefined} */
+  #error;
+  /** @param {Settings} settings @param {threads.MessagePort} port */
+  constructor(settings, port) {
+    this.#settings = settings;
+    this.#port = port.on("message", (message) => this.#receive(message));
+    this.#members = new Members(settings.access);
+  }
+  async run() {
+    this.#take();
+    while ((this.#isTaking || this.#held.size + this.#revoked.size > 0 || this.#reporting > 0) && now() < this.#cutAt + LEAVING) {
+      for (const lease of this.#held.values()) this.#tend(lease);
+      for (const lease of this.#inTransit.values()) if (needsRenewal(lease, now())) this.#renew(lease, now());
+      if (now() >= this.#cutAt) for (const text of this.#revoked.keys()) this.#letGo(text);
+      if (now() >= this.#cutAt) for (const text of this.#inTransit.keys()) this.#abandon(text);
+      await (0, import_promises3.setTimeout)(TICK * 1e3);
+    }
+    if (this.#reporting > 0) {
+      this.#tell({ warning: \`the cluster has not confirmed the end of \${this.#reporting} jobs; they come again when their leases end\` });
+    }
+    this.#tell({ end: { error: this.#error && [this.#error.code, this.#error.message, this.#error.status] } });
+  }
+  /** @param {FromKeeper} message */
+  #tell(message) {
+    this.#port.postMessage(message);
+  }
+  /** @param {ToKeeper} message */
+  #receive({ begun = "", ended = [], stop }) {
+    this.#isGathering = false;
+    const timed = this.#held.get(begun);
+    if (timed?.timeout) timed.due = now() + timed.timeout;
+    if (stop) this.#stop();
+    for (const item of ended) {
+      const [text, outcome] = typeof item === "string" ? [item, ACK] : item;
+      const lease = this.#held.get(text);
+      this.#running--;
+      if (lease) this.#end(lease, outcome);
+      else this.#letGo(text);
+    }
+    this.#wake();
+  }
+  #stop() {
+    this.#cutAt = Math.min(this.#cutAt, now() + this.#settings.drain);
+  }
+  async #take() {
+    const { path, workers, visibility, name } = this.#settings;
+    while (this.#cutAt === Infinity) {
+      const count = Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
+      if (count <= 0 || this.#isGathering) {
+        await new Promise((resolve) => this.#wake = () => resolve(void 0));
+        continue;
+      }
+      try {
+        const body = JSON.stringify({ count, wait: POLL, visibility, worker: name });
+        const outgoing = { method: "POST", path: \`\${path}/reserve\`, body, onLate: this.#giveBack, onArriving: this.#expect };
+        const reply = await this.#members.send(outgoing, { wait: POLL, goesOn: this.#goesOn });
+        this.#isCutOff = false;
+        if (reply.answer.jobs.length > 0) this.#admit(reply, this.#cutAt === Infinity);
+        else await (0, import_promises3.setTimeout)(10);
+      } catch (error) {
+        if (!(error instanceof HoltError)) throw error;
+        if (this.#cutAt < Infinity) break;
+        this.#tell({ warning: \`no job is taken: \${error.message}\` });
+        if (isTransient(error) || error.code === "codec") continue;
+        this.#error = error;
+        this.#stop();
+      }
+    }
+    this.#isTaking = false;
+  }
+  /** @type {GoesOn} */
+  #goesOn = (error, haveAllFailed) => {
+    if (haveAllFailed && !this.#isCutOff) this.#tell({ warning: \`the worker keeps trying: \${error.message}\` });
+    this.#isCutOff ||= haveAllFailed;
+    return this.#cutAt === Infinity;
+  };
+  /** Renew the leases of jobs that are still arriving. If the link breaks or the worker stops, give them back. @param {Arriving} arriving */
+  #expect = ({ leases, visibility }) => {
+    for (const text of leases) this.#inTransit.set(text, newLease(text, visibility, now()));
+    return (isWhole) => {
+      if (!isWhole) leases.forEach((text) => this.#abandon(text));
+    };
+  };
+  /** Give a job back if it is still arriving. @param {string} text */
+  #abandon(text) {
+    const lease = this.#inTransit.get(text);
+    if (lease?.id !== text) return;
+    this.#inTransit.delete(text);
+    this.#report(lease, GIVE_BACK);
+  }
+  /** The jobs of a reserve that has timed out must not spend an attempt. @param {Reply} reply */
+  #giveBack = (reply) => this.#admit(reply, false);
+  /** The text of the answer passes between threads faster than its objects. @param {Reply} reply @param {boolean} isWanted */
+  #admit({ answer, text: reserved, began }, isWanted) {
+    const { jobs, visibility, keeps_results: hasResult } = answer;
+    const timeout = this.#settings.timeout ?? answer.timeout;
+    for (const { lease: text, id } of jobs) {
+      const lease = this.#inTransit.get(text) ?? newLease(text, visibility, began);
+      lease.id = id;
+      lease.timeout = timeout;
+      lease.hasResult = hasResult;
+      this.#inTransit.delete(text);
+      this.#held.set(text, lease);
+      if (!isWanted) this.#end(lease, GIVE_BACK);
+    }
+    if (!isWanted) return;
+    this.#running += jobs.length;
+    const idle = this.#settings.workers - this.#running;
+    this.#isGathering = idle > 0 && idle < jobs.length;
+    this.#tell({ reserved, hasResult, isTimed: timeout !== void 0, wantsReply: this.#isGathering });
+  }
+  /** @param {Lease} lease */
+  #tend(lease) {
+    const time = now();
+    if (time >= this.#cutAt) {
+      this.#cancel(lease, GIVE_BACK, "is given back, because the worker stops");
+    } else if (time >= lease.due) {
+      const why = \`did not end within \${lease.timeout} s (option 'timeout')\`;
+      this.#cancel(lease, failure("nack", \`it \${why}\`), why);
+    } else if (time >= lease.renewed + lease.visibility) {
+      this.#cancel(lease, GIVE_BACK, "has a lease that was not renewed in time; another worker may have the job, or it was canceled");
+    } else if (needsRenewal(lease, time)) {
+      this.#renew(lease, time);
+    } else if (time >= Math.max(this.#watchAt, lease.began + WATCH_PAUSE)) {
+      this.#watch();
+    }
+  }
+  /** One long poll. The cancel of any running job ends it, so a job that begins meanwhile needs no poll of its own. */
+  async #watch() {
+    this.#watchAt = Infinity;
+    const path = \`\${this.#settings.path}/watch\`;
+    const fields = { leases: [...this.#held.keys()].slice(0, WATCH_MAX), wait: WATCH_WAIT };
+    let pause = WATCH_PAUSE;
+    try {
+      const outgoing = { method: "POST", path, body: JSON.stringify(fields) };
+      const { answer } = await this.#members.send(outgoing, { wait: WATCH_WAIT, goesOn: () => false });
+      for (const text of answer.lost) this.#revoke(text);
+    } catch (error) {
+      if (!isTransient(error)) pause = WATCH_WAIT;
+    }
+    this.#watchAt = now() + pause;
+  }
+  /** The cluster has ended the lease. If its time is over too, \`#tend\` deals with it. @param {string} text */
+  #revoke(text) {
+    const lease = this.#held.get(text);
+    if (!lease || now() >= lease.renewed + lease.visibility) return;
+    this.#revoked.set(text, lease);
+    this.#cancel(lease, void 0, "was canceled, or its lease has expired and it may run again");
+  }
+  /** A handler or \`drain\` has ended. For a canceled job the cluster refuses this step, and frees its key. @param {string} text */
+  async #letGo(text) {
+    const lease = this.#revoked.get(text);
+    if (!lease) return;
+    this.#revoked.delete(text);
+    this.#reporting++;
+    await this.#submit(lease, GIVE_BACK).catch(() => {
+    });
+    this.#reporting--;
+    this.#wake();
+  }
+  /** @param {Lease} lease @param {number} asked */
+  async #renew(lease, asked) {
+    lease.isRenewing = true;
+    const holds = await this.#submit(lease, { verb: "extend", fields: \`"visibility":\${lease.visibility}\` }).catch(() => void 0);
+    lease.isRenewing = false;
+    if (holds) lease.renewed = asked;
+    if (holds !== false) return;
+    this.#inTransit.delete(lease.text);
+    this.#revoke(lease.text);
+  }
+  /** @param {Lease} lease @param {Step | undefined} outcome @param {string} why */
+  #cancel(lease, outcome, why) {
+    if (!this.#held.has(lease.text)) return;
+    this.#tell({ canceled: lease.text, warning: \`job \${lease.id} \${why}\` });
+    this.#end(lease, outcome);
+  }
+  /** @param {Lease} lease @param {Step | undefined} outcome */
+  #end(lease, outcome) {
+    this.#held.delete(lease.text);
+    if (outcome) this.#report(lease, outcome);
+  }
+  /** @param {Lease} lease @param {Step} outcome */
+  async #report(lease, outcome) {
+    this.#reporting++;
+    if (outcome.verb === "ack") this.#inTransit.set(lease.text, lease);
+    try {
+      const holds = await this.#submit(lease, outcome);
+      this.#inTransit.delete(lease.text);
+      const step = outcome === GIVE_BACK ? "job was given back" : outcome.verb;
+      if (!holds) this.#tell({ warning: \`job \${lease.id} was canceled, or may run again: its lease had ended before the \${step}\` });
+    } catch (error) {
+      if (!(error instanceof HoltError)) throw error;
+      this.#inTransit.delete(lease.text);
+      if (error.code === "full" && !lease.lacksRoom) {
+        lease.lacksRoom = true;
+        this.#tell({ warning: \`job \${lease.id} waits with its result: \${error.message}\` });
+      }
+      const isRefused = [400, 413].includes(error.status);
+      if (isTransient(error)) this.#report(lease, outcome);
+      else if (error.status === 413 && outcome.traceback) {
+        this.#report(lease, { ...outcome, traceback: void 0 });
+      } else if (isRefused && outcome.result) {
+        const refused = failure("fail", \`its result was refused: \${error.message}\`);
+        this.#report(lease, lease.hasResult ? refused : ACK);
+      } else this.#tell({ warning: \`job \${lease.id} may run again: \${error.message}\` });
+    }
+    this.#reporting--;
+    this.#wake();
+  }
+  /**
+   * The answer says whether the lease still held. A repeat does no harm, so these requests need no Idempotency-Key.
+   * A result that waits for room gets requests of its own, so that it blocks no other outcome.
+   * @param {Lease} lease @param {Step} step @returns {Promise<boolean>}
+   */
+  #submit({ text, visibility, lacksRoom }, { verb, fields = "", result, needsTwin, traceback }) {
+    if (traceback) fields += \`,"traceback":\${traceback}\`;
+    const suffix = needsTwin ? "_exact" : "";
+    const isAlone = lacksRoom && verb === "ack";
+    const goesOn = (error) => isAlone || verb !== "ack" || error.code !== "full";
+    const key = isAlone ? text : verb + suffix + fields;
+    return this.#batches.add(key, { text, result }, result ? Buffer.byteLength(result) : 0, async (items) => {
+      const leases = items.map((item) => item.text);
+      const results = items.some((item) => item.result) && \`"results\${suffix}":[\${items.map((item) => item.result ?? "null")}]\`;
+      const body = \`{\${[\`"leases":\${JSON.stringify(leases)}\`, fields, results].filter(Boolean)}}\`;
+      const outgoing = { method: "POST", path: \`\${this.#settings.path}/\${verb}\`, body };
+      const { answer } = await this.#members.send(outgoing, { silence: Math.min(SILENCE, visibility / 4), goesOn }).catch((error) => {
+        if (error.code !== "fenced") throw error;
+        return { answer: { lost: leases } };
+      });
+      const lost = new Set(answer.lost);
+      return leases.map((each) => !lost.has(each));
+    });
+  }
+};
+if (import_node_worker_threads.default.parentPort) new Keeper(import_node_worker_threads.default.workerData, import_node_worker_threads.default.parentPort).run();
+`;
+
+// src/signals.mjs
+var SIGNALS = (
+  /** @type {const} */
+  ["SIGTERM", "SIGINT"]
+);
+var ECHO = 0.5;
+var signalState = (
+  /** @type {any} */
+  globalThis[/* @__PURE__ */ Symbol.for("holt.signals")] ??= { workers: /* @__PURE__ */ new Set(), listener: onSignal }
+);
+function stopListening() {
+  for (const signal of SIGNALS) process.off(signal, signalState.listener);
+}
+function catchEcho(signal, onEcho) {
+  const guard = () => {
+    if (process.listenerCount(signal) === 0) process.on(signal, onEcho);
+  };
+  const release = () => process.off("removeListener", guard).off(signal, onEcho);
+  process.on("removeListener", guard);
+  guard();
+  setTimeout(() => setImmediate(release), ECHO * 1e3).unref();
+  return release;
+}
+function watchOwnSignals(onSent) {
+  const kill = process.kill;
+  const watched = (pid, signal) => {
+    if ([process.pid, -process.pid, 0].includes(pid)) onSent();
+    return kill.call(process, pid, signal);
+  };
+  const restore = () => {
+    if (process.kill === watched) process.kill = kill;
+  };
+  process.kill = watched;
+  setTimeout(() => setImmediate(restore), ECHO * 1e3).unref();
+}
+function onSignal(signal) {
+  stopListening();
+  const isAlone = process.listenerCount(signal) === 0;
+  const stopped = Promise.all([...signalState.workers].map((worker) => worker.close()));
+  const hasOnce = process.rawListeners(signal).some((listener) => "listener" in listener);
+  let ignoresEcho = isAlone || hasOnce;
+  if (hasOnce) watchOwnSignals(() => ignoresEcho = false);
+  const release = catchEcho(signal, async () => {
+    if (ignoresEcho) return;
+    await stopped;
+    release();
+    if (process.listenerCount(signal) === 0) process.kill(process.pid, signal);
+  });
+  if (isAlone) stopped.then(() => setImmediate(() => process.exit()));
+}
+function stopAtSignals(worker) {
+  const { workers, listener } = signalState;
+  workers.add(worker);
+  for (const signal of SIGNALS) {
+    if (!process.listeners(signal).includes(listener)) process.prependListener(signal, listener);
+  }
+  return () => {
+    workers.delete(worker);
+    if (workers.size === 0) stopListening();
+  };
+}
+
+// src/worker.mjs
+function isGenerator(value) {
+  if (typeof value?.next !== "function") return false;
+  if (value[Symbol.toStringTag] === "Iterator Helper") return true;
+  return import_node_util5.types.isGeneratorObject(value) || typeof value.throw === "function";
+}
+function holdsPromise(value, seen) {
+  if (!Array.isArray(value) || seen?.has(value)) return false;
+  const arrays = (seen ?? /* @__PURE__ */ new Set()).add(value);
+  return value.some((item) => typeof item?.then === "function" || holdsPromise(item, arrays));
+}
+async function settle(pending, parents = []) {
+  const value = await pending;
+  if (parents.includes(value) || !holdsPromise(value)) return value;
+  const parts = Array.from(value, (item) => settle(item, [...parents, value]));
+  await Promise.allSettled(parts);
+  return Promise.all(parts);
+}
+var Worker = class {
+  #handler;
+  #queue;
+  #textKeys;
+  #thread;
+  #ended;
+  #isStopping = false;
+  /** @type {Map<string, Job>} By lease. */
+  #jobs = /* @__PURE__ */ new Map();
+  /** @type {Ended[]} */
+  #outcomes = [];
+  /** @param {(job: Job) => unknown} handler @param {Settings} settings */
+  constructor(handler, settings, textKeys = false) {
+    this.#handler = handler;
+    this.#queue = settings.queue;
+    this.#textKeys = textKeys;
+    this.#thread = new import_node_worker_threads.default.Worker(KEEPER_SOURCE, { eval: true, workerData: settings, execArgv: [] });
+    const leaveSignals = settings.signals ? stopAtSignals(this) : void 0;
+    this.#ended = new Promise((resolve, reject) => {
+      this.#thread.on("error", reject).on("message", (message) => {
+        if (message.end?.error) reject(new HoltError(...message.end.error));
+        else if (message.end) resolve(void 0);
+        else this.#receive(message);
+      });
+    }).finally(() => {
+      leaveSignals?.();
+      return this.#thread.terminate();
+    });
+  }
+  /** Take no more jobs, give the handlers `drain` seconds, and give the other jobs back without spending an attempt. */
+  async close() {
+    this.#isStopping = true;
+    this.#tell({ stop: true });
+    await this.#ended.catch(() => {
+    });
+  }
+  /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
+  async wait() {
+    await this.#ended;
+  }
+  /** @param {ToKeeper} message */
+  #tell(message) {
+    this.#thread.postMessage(message);
+  }
+  /** @param {...unknown} words */
+  #warn(...words) {
+    console.error("holt: queue '%s':", this.#queue, ...words);
+  }
+  /** @param {FromKeeper} message */
+  #receive({ reserved, hasResult = false, isTimed = false, wantsReply, canceled = "", warning = "" }) {
+    if (warning) this.#warn(warning);
+    if (reserved) this.#begin(decodeAnswer(reserved, JSON.parse(reserved), this.#textKeys).jobs, hasResult, isTimed);
+    if (wantsReply) setImmediate(() => this.#tell({}));
+    this.#jobs.get(canceled)?._cancel(warning);
+  }
+  /**
+   * After a handler that has computed the loop turns, so that outcomes leave and signals arrive.
+   * @param {Reserved[]} list @param {boolean} hasResult @param {boolean} isTimed
+   */
+  async #begin(list, hasResult, isTimed) {
+    const jobs = list.map((fields) => new Job(fields));
+    list.forEach(({ lease }, i) => this.#jobs.set(lease, jobs[i]));
+    let turned = now();
+    for (const [i, { lease }] of list.entries()) {
+      if (isTimed || now() > turned + TICK) {
+        await (0, import_promises3.setImmediate)();
+        await (0, import_promises3.setImmediate)();
+        turned = now();
+      }
+      if (isTimed) this.#tell({ begun: lease });
+      this.#run(list[i], jobs[i], hasResult);
+    }
+  }
+  /** @param {Reserved} fields @param {Job} job @param {boolean} hasResult */
+  async #run(fields, job, hasResult) {
+    let outcome = GIVE_BACK;
+    if (!this.#isStopping && !job._isCanceled) {
+      job._span = beginProcess(this.#queue, fields);
+      outcome = await withContext(job._span?.context, () => this.#call(job, hasResult));
+      job._span?.end();
+    }
+    this.#jobs.delete(fields.lease);
+    if (this.#outcomes.push(outcome === ACK ? fields.lease : [fields.lease, outcome]) === 1) {
+      process.nextTick(() => this.#tell({ ended: this.#outcomes.splice(0) }));
+    }
+  }
+  /** @param {Job} job @param {boolean} hasResult @returns {Promise<Step>} */
+  async #call(job, hasResult) {
+    let result;
+    try {
+      result = await this.#handler.call(void 0, job);
+      if (holdsPromise(result)) result = await settle(result);
+    } catch (error) {
+      if (!job._isCanceled) this.#warn(`job ${job.id} has failed`, error);
+      job._span?.fail(error);
+      const lacksRoom = error instanceof HoltError && error.fullQueue && error.status === 503;
+      if (lacksRoom) return job._outcome ?? { verb: "snooze", fields: '"seconds":1' };
+      return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : (0, import_node_util5.inspect)(error));
+    }
+    if (job._outcome) return job._outcome;
+    if (result == null) return ACK;
+    try {
+      if (typeof result === "function" || isGenerator(result)) {
+        const why = "its handler has returned a generator or a function, which nothing runs; do the work in the handler itself";
+        this.#warn(`job ${job.id} has failed: ${why}`);
+        job._span?.fail(why);
+        return failure("fail", why);
+      }
+      const { text, needsTwin } = hasResult ? encodeValue(result) : encodeValue(result, () => {
+      });
+      return { verb: "ack", result: text, needsTwin };
+    } catch (error) {
+      if (!hasResult) return ACK;
+      job._span?.fail("its result is no JSON value");
+      return failure("fail", `its result is no JSON value: ${error}`);
+    }
+  }
+};
+
+// src/queue.mjs
+var Queue = class {
+  /** @param {Client} client @param {string} name */
+  constructor(client, name) {
+    this.client = client;
+    this.name = name;
+  }
+  /**
+   * Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again.
+   * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
+   */
+  async put(body, options = {}) {
+    checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at", "expires", "expires_at"]);
+    const [text, path] = [encodeFields({ ...options, body }), this.#path];
+    const span = beginSend(String(this.name), options.tenant);
+    try {
+      const job = { text, traced: withCarrier(text, carrierOf(span?.context)), context: span?.context };
+      const id = await this.client._puts.add(path, job, Buffer.byteLength(job.traced), this.#put, this.client.timeout);
+      span?.identify(id);
+      return id;
+    } catch (error) {
+      span?.fail(error);
+      throw error;
+    } finally {
+      span?.end();
+    }
+  }
+  /**
+   * What the job's handler has returned. Throws "failed" for a job that has failed, "timeout" after `wait`, or "not_found".
+   * @param {string} id @param {{ wait?: number }} options @returns {Promise<any>}
+   */
+  async result(id, options = {}) {
+    checkOptions(options, ["wait"]);
+    const [wait, job] = [options.wait ?? 0, `job '${id}' of queue '${this.name}'`];
+    for (const deadline = now() + wait; ; ) {
+      const found = await this.client._polls.add(this.#path, { id, deadline }, Buffer.byteLength(String(id)), this.#results);
+      if (found.state === "done" && found.error) throw new HoltError("not_kept", `${job} is done, but ${found.error}`);
+      if (found.state === "done") return found.result ?? null;
+      if (found.state === "failed") {
+        const details = { reason: found.reason, mayHaveRun: found.may_have_run === true };
+        throw Object.assign(new HoltError("failed", `${job} has failed: ${found.error}`), details);
+      }
+      if (found.state === "unknown") {
+        const why = found.keep ? `none with this id has ended in the last ${found.keep} s` : "the queue keeps no results: it has no option `keep`";
+        throw new HoltError("not_found", `there is no ${job}, and ${why}`);
+      }
+      if (found.state === "pending" && !(now() < deadline)) {
+        throw new HoltError("timeout", `${job} has not ended within ${wait} s; give a longer \`wait\`, and check that a worker runs`);
+      }
+    }
+  }
+  /**
+   * Run `handler` for each job. It returns the job's result; if it throws, the job is tried again.
+   * @param {(job: Job) => unknown} handler @param {WorkOptions} options
+   */
+  work(handler, options = {}) {
+    if (typeof handler !== "function") throw new HoltError("invalid", "the handler is a function of a job; the options come after it");
+    checkOptions(options, ["workers", "drain", "visibility", "timeout", "name", "signals"]);
+    const { workers = 1, drain = 5, signals = true, visibility, timeout, name = `${(0, import_node_os.hostname)().slice(0, 48)}:${process.pid}` } = options;
+    if (!Number.isInteger(workers) || workers < 1) throw new HoltError("invalid", `\`workers\` is a whole number above 0, not ${workers}`);
+    if (!Number.isFinite(drain)) throw new HoltError("invalid", `\`drain\` is a number of seconds, not '${drain}'`);
+    if (typeof signals !== "boolean") throw new HoltError("invalid", `\`signals\` is true or false, not '${signals}'`);
+    const { access } = this.client._members;
+    const settings = { access, queue: String(this.name), path: this.#path, workers, drain, visibility, timeout, name, signals };
+    return new Worker(handler, settings, this.client._textKeys);
+  }
+  get #path() {
+    return pathOf("queue", this.name);
+  }
+  /** Each job has the context of its own put. The request joins a trace only if all its jobs belong to that trace. @type {Send} */
+  #put = async (jobs) => {
+    const contexts = jobs.map((job) => job.context);
+    const body = `{"jobs":[${jobs.map((job) => job.text)}]}`;
+    const tracedBody = contexts.some(Boolean) ? `{"jobs":[${jobs.map((job) => job.traced)}]}` : body;
+    const outgoing = { method: "POST", path: `${this.#path}/jobs`, body, tracedBody };
+    const { text, answer } = await this.client._members.send(outgoing, { once: true, context: commonContext(contexts) });
+    return decodeAnswer(text, answer).ids;
+  };
+  /** @type {Send} */
+  #results = async (items) => {
+    const wait = Math.max(0, Math.min(POLL, ...items.map((item) => item.deadline - now())));
+    const fields = { ids: items.map((item) => item.id), wait };
+    const { results } = await this.client._request("POST", `${this.#path}/results`, fields, { once: false });
+    if (results.length === 0) await (0, import_promises4.setTimeout)(TICK * 1e3);
+    const isFull = results.some((found) => found.state !== "pending");
+    return items.map((_, i) => !results[i] || isFull && results[i].state === "pending" ? { state: "again" } : results[i]);
+  };
+};
+
+// src/workflow.mjs
+var import_promises5 = require("node:timers/promises");
+var WITHOUT_RESULT = { failed: "has failed", canceled: "was canceled", stuck: "is stuck" };
+var Workflow = class {
+  /** @param {Client} client @param {string} name */
+  constructor(client, name) {
+    this.client = client;
+    this.name = name;
+  }
+  /**
+   * Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept.
+   * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id" | "expires" | "expires_at"> & { key_seed?: string }} [options]
+   * @returns {Promise<boolean>}
+   */
+  async start(id, input, options = {}) {
+    checkOptions(options, ["key", "tenant", "priority", "delay", "at", "key_seed"]);
+    return (await this.#ask("POST", "runs", { ...options, run: id, input })).is_new;
+  }
+  /**
+   * Put a signal into the inbox of a run, unless one of its last 100 signals had this `signal_id`. False: the run has ended.
+   * @param {string} id @param {string} name @param {unknown} [value] @param {{ signal_id?: string }} [options] @returns {Promise<boolean>}
+   */
+  async signal(id, name, value, options = {}) {
+    checkOptions(options, ["signal_id"]);
+    return (await this.#ask("POST", "signal", { ...options, run: id, signal: name, value })).is_open;
+  }
+  /**
+   * Have a run undo its steps and end; with `force` it ends at once. False: it has ended before.
+   * @param {string} id @param {{ reason?: string, force?: boolean }} [options] @returns {Promise<boolean>}
+   */
+  async cancel(id, options = {}) {
+    checkOptions(options, ["reason", "force"]);
+    return (await this.#ask("POST", "cancel", { ...options, run: id })).is_open;
+  }
+  /**
+   * Let a stuck run go on; without an id, all of them. Returns how many. Throws "not_found" for a run that is not stuck.
+   * @param {string} [id] @param {{ skip?: string }} [options] @returns {Promise<number>}
+   */
+  async retry(id, options = {}) {
+    checkOptions(options, ["skip"]);
+    if (id === void 0 && options.skip !== void 0) return this.retryAll(options);
+    return (await this.#ask("POST", id === void 0 ? "retry_all" : "retry", { ...options, run: id })).count;
+  }
+  /**
+   * Let the stuck or failing runs go on now; with `skip`, those that have this record, which the code lacks. Returns how many.
+   * @param {{ tenant?: string, state?: "stuck" | "failing", skip?: string }} [options] @returns {Promise<number>}
+   */
+  async retryAll(options = {}) {
+    checkOptions(options, ["tenant", "state", "skip"]);
+    return this.#steer("retry_page", options);
+  }
+  /**
+   * Cancel the open runs of a tenant, or in a state; the state "open" selects all. Returns how many.
+   * @param {{ tenant?: string, state?: string, reason?: string, force?: boolean }} options @returns {Promise<number>}
+   */
+  async cancelAll(options = {}) {
+    checkOptions(options, ["tenant", "state", "reason", "force"]);
+    return this.#steer("cancel_page", options);
+  }
+  /**
+   * Run an ended run again, with its input and with new idempotency keys. False: it is open.
+   * @param {string} id @returns {Promise<boolean>}
+   */
+  async rerun(id) {
+    return (await this.#ask("POST", "rerun", { run: id })).is_new;
+  }
+  /**
+   * Delete an ended run, with its children and what its jobs have left. False: no such run was kept. Throws "locked" while any is open.
+   * @param {string} id @returns {Promise<boolean>}
+   */
+  async delete(id) {
+    return (await this.#ask("POST", "delete", { run: id })).was_kept;
+  }
+  /**
+   * What the run has returned. Throws "failed", "canceled", "stuck", or "timeout" after `wait`.
+   * @param {string} id @param {{ wait?: number }} [options] @returns {Promise<any>}
+   */
+  async result(id, options = {}) {
+    checkOptions(options, ["wait"]);
+    const [wait, run] = [options.wait ?? 0, `run '${id}' of workflow '${this.name}'`];
+    for (const deadline = now() + wait; ; ) {
+      const seconds = Math.max(0, Math.min(WAIT_MAX, deadline - now()));
+      const found = await this.#ask("GET", "result", { run: id, wait: Math.ceil(seconds * 1e3) / 1e3 });
+      if (found.state === "done") return found.result ?? null;
+      if (WITHOUT_RESULT[found.state]) throw new HoltError(found.state, `${run} ${WITHOUT_RESULT[found.state]}: ${found.error}`);
+      if (!(now() < deadline)) {
+        throw new HoltError("timeout", `${run} has not ended within ${wait} s; give a longer \`wait\`, and see with \`get\` why it waits`);
+      }
+      await (0, import_promises5.setTimeout)(TICK * 1e3);
+    }
+  }
+  /** A run with its steps, or null. @param {string} id @returns {Promise<Run | null>} */
+  async get(id) {
+    return this.#ask("GET", "run", { run: id }).catch((error) => {
+      if (error.code !== "not_found") throw error;
+      return null;
+    });
+  }
+  /**
+   * The first 100 or `count` open runs, or those of one state and tenant. `prefix` selects by id, `since` and `before` by the end.
+   * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+   *   count?: number }} [options] @returns {Promise<RunSummary[]>}
+   */
+  async runs(options = {}) {
+    checkOptions(options, ["state", "tenant", "prefix", "since", "before", "count"]);
+    const count = options.count ?? 100;
+    let page = await this.page({ ...options, count: Math.min(count, 1e3) });
+    const runs = page.runs;
+    while (runs.length < count && page.has_more && page.cursor) {
+      page = await this.page({ ...options, after: page.cursor, count: Math.min(count - runs.length, 1e3) });
+      runs.push(...page.runs);
+    }
+    return runs;
+  }
+  /**
+   * At most 1,000 runs of the same list. Give its `cursor` as `after` for the next page.
+   * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+   *   after?: string, count?: number }} [options]
+   * @returns {Promise<{ runs: RunSummary[], has_more: boolean, cursor?: string }>}
+   */
+  async page(options = {}) {
+    checkOptions(options, ["state", "tenant", "prefix", "since", "before", "after", "count"]);
+    return this.#ask("GET", "runs", options);
+  }
+  /** @param {string} verb @param {Record<string, any>} fields @returns {Promise<number>} */
+  async #steer(verb, fields) {
+    let page = await this.#ask("POST", verb, fields);
+    let count = page.count;
+    while (page.has_more) {
+      page = await this.#ask("POST", verb, { ...fields, after: page.cursor }).catch((error) => {
+        if (count === 0) throw error;
+        throw new HoltError("unknown", `${count} runs were changed, and then: ${error.message}; call again for the rest`);
+      });
+      count += page.count;
+    }
+    return count;
+  }
+  /**
+   * A cancel, retry or delete may be repeated, and works without an Idempotency-Key while the cluster's state is full.
+   * The long poll for a result belongs to no trace.
+   * @param {"GET" | "POST"} method @param {string} verb @param {Record<string, any>} fields
+   */
+  async #ask(method, verb, fields) {
+    const path = `${pathOf("workflow", this.name)}/${verb}`;
+    return this.client._request(method, path, fields, {
+      once: ["runs", "signal", "rerun"].includes(verb),
+      context: verb === "result" ? void 0 : activeContext(),
+      storesContext: method === "POST" && ["runs", "signal"].includes(verb)
+    });
+  }
+};
+
+// src/client.mjs
+function durationOf(path, fields) {
+  if (path.includes("?")) fields = { ...Object.fromEntries(new URLSearchParams(path.split("?")[1])), ...fields };
+  const runsHandlers = /^\/calls\/|^\/emitters\/.*\/publish$/.test(path);
+  const waitsForOthers = runsHandlers || fields.holders > 0 || fields.majority;
+  const seconds = Number(fields.wait ?? 0) + Number(fields.timeout ?? (waitsForOthers ? WAIT_MAX : 0));
+  return seconds > 0 ? seconds : 0;
+}
+var Client = class {
+  _puts = new Batches();
+  // All handles of a queue share these two, by the queue's path.
+  _polls = new Batches({ isOrdered: false });
+  /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
+  constructor(urls = [], options = {}) {
+    checkOptions(options, ["token", "ca", "timeout", "textKeys"]);
+    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30, textKeys = false } = options;
+    if (typeof textKeys !== "boolean") throw new HoltError("invalid", `\`textKeys\` is true or false, not '${textKeys}'`);
+    this._textKeys = textKeys;
+    if (urls.length === 0) urls = process.env.HOLT_URL || "http://127.0.0.1:8080";
+    this._members = new Members({ urls: Array.isArray(urls) ? [...urls] : String(urls).split(","), token, ca, timeout });
+  }
+  get timeout() {
+    return this._members.access.timeout;
+  }
+  set timeout(seconds) {
+    this._members.access.timeout = seconds;
+  }
+  /** @param {string} name @param {never} [options] */
+  queue(name, options) {
+    if (options !== void 0) throw new HoltError("invalid", "queue() takes only a name; set its options with `holt queue options`");
+    return new Queue(this, name);
+  }
+  /** @param {string} name @param {never} [options] */
+  workflow(name, options) {
+    if (options !== void 0) throw new HoltError("invalid", "workflow() takes only a name; its options and function are written in Lua");
+    return new Workflow(this, name);
+  }
+  /** @param {string} name @param {never} [options] */
+  emitter(name, options) {
+    if (options !== void 0) throw new HoltError("invalid", "emitter() takes only a name; its options are written in Lua");
+    return new Emitter(this, name);
+  }
+  /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
+  async workflows() {
+    return (await this.request("GET", "/workflows")).workflows;
+  }
+  /**
+   * Any operation of the API, by its path below /v1. The request goes from member to member until one answers.
+   * @param {string} method
+   * @param {string} path
+   * @param {Record<string, any> | string} fields They may be JSON text.
+   * @param {{ once?: boolean, patience?: number, goesOn?: GoesOn }} options `once` gives a write an Idempotency-Key. Each member has
+   *   `patience` seconds of silence, besides the time that the operation may take. `goesOn` is asked before each repeat.
+   * @returns {Promise<any>}
+   */
+  async request(method, path, fields = {}, { once = true, patience, goesOn } = {}) {
+    return this._request(method, path, fields, { once, silence: patience, goesOn, context: activeContext() });
+  }
+  /**
+   * @param {string} method @param {string} path @param {Record<string, any> | string} fields
+   * @param {{ once?: boolean, silence?: number, goesOn?: GoesOn, context?: Context, storesContext?: boolean }} options Without `context`,
+   *   the request belongs to no trace. With `storesContext`, its fields have the context too.
+   * @returns {Promise<any>}
+   */
+  async _request(method, path, fields, { once, silence, goesOn, context, storesContext }) {
+    const given = typeof fields === "string" ? tryParse(fields) ?? {} : fields;
+    const wait = durationOf(path, given);
+    let body;
+    if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : encodeFields(fields);
+    else if (Object.keys(given).length > 0) path += (path.includes("?") ? "&" : "?") + encodeQuery(given);
+    const tracedBody = storesContext && body ? withCarrier(body, carrierOf(context)) : body;
+    const { text, answer } = await this._members.send({ method, path, body, tracedBody }, { once, wait, silence, goesOn, context });
+    return decodeAnswer(text, answer, this._textKeys);
+  }
+  /** Close the connections. Idle ones do not keep the process alive. */
+  close() {
+    this._members.close();
+  }
+};
+var connect = (urls, options) => new Client(urls, options);
+
+// src/testing.mjs
+var import_node_child_process = require("node:child_process");
+var import_node_fs2 = __toESM(require("node:fs"), 1);
+var import_node_http3 = __toESM(require("node:http"), 1);
+var import_node_os2 = require("node:os");
+var import_promises6 = require("node:timers/promises");
+var import_node_url3 = require("node:url");
+var BARE_SCRIPT = 'require("holt").node { cluster = { members = 1 } }\n';
+var NODE_FLAGS = ["--http", "127.0.0.1:0", "--api", "--control", "none", "--log-level", "info"];
+var GUARD = `folder=$1; shift; exec 3<&0
+(read -r _ <&3; kill -KILL $$; rm -rf "$folder"; kill -KILL 0) >/dev/null 2>&1 &
+exec "$@" </dev/null 3<&-`;
+function askReady(url, seconds) {
+  return new Promise((resolve) => {
+    const onError = (error) => resolve(`/ready does not answer: ${error.message}`);
+    const request = import_node_http3.default.get(`${url}/ready`, { agent: false, timeout: seconds * 1e3 }, (response) => {
+      let text = "";
+      response.on("error", onError).on("data", (piece) => text += piece).on("end", () => {
+        resolve(response.statusCode === 200 ? void 0 : tryParse(text)?.reason ?? `/ready answers ${response.statusCode}`);
+      });
+    });
+    request.on("error", onError).on("timeout", () => request.destroy(new Error("timed out")));
+  });
+}
+var TestNode = class {
+  url = "";
+  #program;
+  #folder = import_node_fs2.default.mkdtempSync(`${(0, import_node_os2.tmpdir)()}/holt-node-`);
+  #log = import_node_fs2.default.openSync(`${this.#folder}/log`, "a+");
+  #process;
+  #exit;
+  /** @type {number | string | undefined} How the process has ended. */
+  #status;
+  /** @type {Client | undefined} */
+  #client;
+  /** @type {string | undefined} It is set when the log is closed. */
+  #lastOutput;
+  /** @type {Promise<void> | undefined} */
+  #closing;
+  /** @param {string} program @param {string} [script] */
+  constructor(program, script) {
+    this.#program = program;
+    if (script === void 0) {
+      script = `${this.#folder}/node.lua`;
+      import_node_fs2.default.writeFileSync(script, BARE_SCRIPT);
+    }
+    const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("HOLT_"));
+    const env = { ...Object.fromEntries(inherited), HOLT_TEST_DATA: `${this.#folder}/data` };
+    const words = ["-c", GUARD, "sh", this.#folder, program, "run", script, ...NODE_FLAGS];
+    this.#process = (0, import_node_child_process.spawn)("/bin/sh", words, { stdio: ["pipe", this.#log, this.#log], env, detached: true });
+    this.#process.unref();
+    this.#exit = new Promise((resolve) => {
+      this.#process.on("error", (error) => resolve(this.#status = error.message));
+      this.#process.on("exit", (code, signal) => resolve(this.#status = code ?? String(signal)));
+    });
+  }
+  /** A client of this node. */
+  get client() {
+    return this.#client ??= new Client(this.url);
+  }
+  /** What the node has printed and logged so far. @returns {string} */
+  output() {
+    if (this.#lastOutput !== void 0) return this.#lastOutput;
+    const bytes = Buffer.alloc(import_node_fs2.default.fstatSync(this.#log).size);
+    return bytes.toString("utf8", 0, import_node_fs2.default.readSync(this.#log, bytes, 0, bytes.length, 0));
+  }
+  /** End the node, and delete its files. @returns {Promise<void>} */
+  close() {
+    return this.#closing ??= this.#end();
+  }
+  async #end() {
+    this.#client?.close();
+    this.#process.ref();
+    if (this.#process.pid && this.#status === void 0) process.kill(-this.#process.pid, "SIGKILL");
+    await this.#exit;
+    this.#lastOutput = this.output();
+    import_node_fs2.default.closeSync(this.#log);
+    import_node_fs2.default.rmSync(this.#folder, { recursive: true, force: true });
+  }
+  /** @param {number} timeout */
+  async _waitUntilReady(timeout) {
+    for (const deadline = now() + timeout; ; await (0, import_promises6.setTimeout)(TICK * 1e3)) {
+      if (this.#status === 126 || this.#status === 127) {
+        throw new HoltError("not_found", `cannot run '${this.#program}'; install holt, or name the program in HOLT_PROGRAM`);
+      }
+      if (this.#status !== void 0) {
+        throw new HoltError("failed", `the node has ended with status ${this.#status} before it was ready:
+${this.output()}`);
+      }
+      this.url = /dashboard at (http:\S+)\/dashboard/.exec(this.output())?.[1] ?? "";
+      const problem = this.url ? await askReady(this.url, Math.max(TICK, deadline - now())) : "its script has not called holt.node";
+      if (!problem) return;
+      if (now() >= deadline) throw new HoltError("timeout", `the node is not ready after ${timeout} s: ${problem}
+${this.output()}`);
+    }
+  }
+};
+async function startNode(context, options = {}) {
+  if (context != null && typeof context.after !== "function") {
+    throw new HoltError("invalid", "startNode() takes the context of a test, or null; the options come after it");
+  }
+  checkOptions(options, ["script", "program", "timeout"]);
+  const { script, program = process.env.HOLT_PROGRAM || "holt", timeout = 30 } = options;
+  if (!(timeout >= 0)) throw new HoltError("invalid", `\`timeout\` is a number of seconds, not '${timeout}'`);
+  const node = new TestNode(program, typeof script === "object" ? (0, import_node_url3.fileURLToPath)(script.href) : script);
+  try {
+    await node._waitUntilReady(timeout);
+    context?.after(() => node.close());
+  } catch (error) {
+    await node.close();
+    throw error;
+  }
+  return node;
+}
+// Annotate the CommonJS export names for ESM import in node:
+0 && (module.exports = {
+  Client,
+  Emitter,
+  HoltError,
+  Job,
+  Queue,
+  TestNode,
+  Worker,
+  Workflow,
+  connect,
+  startNode
+});

@@ -1,0 +1,451 @@
+// The library of holt for Node. Do not edit: scripts/node-library.mjs generates this file from the folder src.
+export class HoltError extends Error {
+    /**
+     * @param {string} code One of holt's error codes, or "failed" for a job or run.
+     * @param {string} message
+     * @param {number} status That of HTTP, or 0 if no member has refused the request.
+     */
+    constructor(code: string, message: string, status?: number);
+    code: string;
+    status: number;
+    /** True if a member has said that the handler of a call has run, or can still run, or that an expired job may have run. */
+    mayHaveRun: boolean;
+    /** @type {"expired" | undefined} Set if a job has failed because it expired. */
+    reason: "expired" | undefined;
+    /** @type {string | undefined} With the code "full": the queue whose option max_jobs has refused the write. */
+    fullQueue: string | undefined;
+}
+export type GoesOn = (error: HoltError, haveAllFailed: boolean) => boolean;
+export type Access = {
+    urls: string[];
+    token?: string;
+    ca?: string;
+    timeout: number;
+};
+/** An emitter that the members' script has opened with `api = true`. For any other, a call throws "not_found". */
+export class Emitter {
+    /** @param {Client} client @param {string} name */
+    constructor(client: Client, name: string);
+    client: Client;
+    name: string;
+    /**
+     * Publish an event at most once, and wait for its subscribers. Those that fail or do not respond are in the result.
+     * @param {string} event @param {...unknown} values @returns {Promise<Published>}
+     */
+    publish(event: string, ...values: unknown[]): Promise<Published>;
+    /** The subscriptions to one event, or to all. @param {string} [event] @returns {Promise<Subscriber[]>} */
+    subscribers(event?: string): Promise<Subscriber[]>;
+}
+export type NodeFailure = {
+    node: string;
+    code: string;
+    error: string;
+    may_have_run: boolean;
+};
+export type Published = {
+    handled: string[];
+    silent: NodeFailure[];
+    failed: NodeFailure[];
+};
+export type Subscriber = {
+    event: string;
+    node: string;
+    meta?: any;
+};
+export class Queue {
+    /** @param {Client} client @param {string} name */
+    constructor(client: Client, name: string);
+    client: Client;
+    name: string;
+    /**
+     * Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again.
+     * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
+     */
+    put(body: unknown, options?: PutOptions): Promise<string>;
+    /**
+     * What the job's handler has returned. Throws "failed" for a job that has failed, "timeout" after `wait`, or "not_found".
+     * @param {string} id @param {{ wait?: number }} options @returns {Promise<any>}
+     */
+    result(id: string, options?: {
+        wait?: number;
+    }): Promise<any>;
+    /**
+     * Run `handler` for each job. It returns the job's result; if it throws, the job is tried again.
+     * @param {(job: Job) => unknown} handler @param {WorkOptions} options
+     */
+    work(handler: (job: Job) => unknown, options?: WorkOptions): Worker;
+}
+export type PutOptions = {
+    id?: string;
+    key?: string;
+    tenant?: string;
+    priority?: number;
+    delay?: number;
+    at?: number;
+    expires?: number;
+    expires_at?: number;
+};
+export type WorkOptions = {
+    /**
+     * Handlers at a time. Default: 1.
+     */
+    workers?: number | undefined;
+    /**
+     * The seconds that a stop gives them. Default: 5.
+     */
+    drain?: number | undefined;
+    /**
+     * It replaces the queue's option.
+     */
+    visibility?: number | undefined;
+    /**
+     * It replaces the queue's option.
+     */
+    timeout?: number | undefined;
+    /**
+     * It shows as a job's holder.
+     */
+    name?: string | undefined;
+    /**
+     * False leaves SIGTERM and SIGINT to the program, which calls `close` itself.
+     */
+    signals?: boolean | undefined;
+};
+/** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
+export class Worker {
+    /** @param {(job: Job) => unknown} handler @param {Settings} settings */
+    constructor(handler: (job: Job) => unknown, settings: Settings, textKeys?: boolean);
+    /** Take no more jobs, give the handlers `drain` seconds, and give the other jobs back without spending an attempt. */
+    close(): Promise<void>;
+    /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
+    wait(): Promise<void>;
+}
+export type Reserved = {
+    lease: string;
+    id: string;
+    body: any;
+    key?: string;
+    tenant?: string;
+    attempts: number;
+    fence: number;
+    error?: string;
+    idempotency_key?: string;
+    unique_key: string;
+    traceparent?: string;
+    tracestate?: string;
+};
+export type Settings = {
+    access: Access;
+    queue: string;
+    path: string;
+    workers: number;
+    drain: number;
+    visibility?: number;
+    timeout?: number;
+    name: string;
+    signals: boolean;
+};
+/**
+ * What a handler gets.
+ * @template [Body=any]
+ */
+export class Job<Body = any> {
+    /** @param {Reserved} fields */
+    constructor(fields: Reserved);
+    id: string;
+    uniqueKey: string;
+    /** @type {Body} */
+    body: Body;
+    key: string | undefined;
+    tenant: string | undefined;
+    attempts: number;
+    fence: number;
+    error: string | undefined;
+    /** It throws, so that no request goes out without a key. @deprecated Use `uniqueKey`. @returns {never} */
+    get idempotencyKey(): never;
+    /** It aborts when the job has been taken from the handler, whose outcome then means nothing. @returns {AbortSignal} */
+    get signal(): AbortSignal;
+    /** When the handler has ended, the job waits so long and comes again. No attempt is spent. @param {number} seconds */
+    snooze(seconds: number): void;
+    /** When the handler has ended, the job becomes a dead letter, whatever attempts it has left. @param {unknown} why */
+    fail(why: unknown): void;
+}
+/** The runs of a workflow, whose function is written in Lua. A call for an unknown run throws "not_found", except `get`. */
+export class Workflow {
+    /** @param {Client} client @param {string} name */
+    constructor(client: Client, name: string);
+    client: Client;
+    name: string;
+    /**
+     * Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept.
+     * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id" | "expires" | "expires_at"> & { key_seed?: string }} [options]
+     * @returns {Promise<boolean>}
+     */
+    start(id: string, input?: unknown, options?: Omit<PutOptions, "id" | "expires" | "expires_at"> & {
+        key_seed?: string;
+    }): Promise<boolean>;
+    /**
+     * Put a signal into the inbox of a run, unless one of its last 100 signals had this `signal_id`. False: the run has ended.
+     * @param {string} id @param {string} name @param {unknown} [value] @param {{ signal_id?: string }} [options] @returns {Promise<boolean>}
+     */
+    signal(id: string, name: string, value?: unknown, options?: {
+        signal_id?: string;
+    }): Promise<boolean>;
+    /**
+     * Have a run undo its steps and end; with `force` it ends at once. False: it has ended before.
+     * @param {string} id @param {{ reason?: string, force?: boolean }} [options] @returns {Promise<boolean>}
+     */
+    cancel(id: string, options?: {
+        reason?: string;
+        force?: boolean;
+    }): Promise<boolean>;
+    /**
+     * Let a stuck run go on; without an id, all of them. Returns how many. Throws "not_found" for a run that is not stuck.
+     * @param {string} [id] @param {{ skip?: string }} [options] @returns {Promise<number>}
+     */
+    retry(id?: string, options?: {
+        skip?: string;
+    }): Promise<number>;
+    /**
+     * Let the stuck or failing runs go on now; with `skip`, those that have this record, which the code lacks. Returns how many.
+     * @param {{ tenant?: string, state?: "stuck" | "failing", skip?: string }} [options] @returns {Promise<number>}
+     */
+    retryAll(options?: {
+        tenant?: string;
+        state?: "stuck" | "failing";
+        skip?: string;
+    }): Promise<number>;
+    /**
+     * Cancel the open runs of a tenant, or in a state; the state "open" selects all. Returns how many.
+     * @param {{ tenant?: string, state?: string, reason?: string, force?: boolean }} options @returns {Promise<number>}
+     */
+    cancelAll(options?: {
+        tenant?: string;
+        state?: string;
+        reason?: string;
+        force?: boolean;
+    }): Promise<number>;
+    /**
+     * Run an ended run again, with its input and with new idempotency keys. False: it is open.
+     * @param {string} id @returns {Promise<boolean>}
+     */
+    rerun(id: string): Promise<boolean>;
+    /**
+     * Delete an ended run, with its children and what its jobs have left. False: no such run was kept. Throws "locked" while any is open.
+     * @param {string} id @returns {Promise<boolean>}
+     */
+    delete(id: string): Promise<boolean>;
+    /**
+     * What the run has returned. Throws "failed", "canceled", "stuck", or "timeout" after `wait`.
+     * @param {string} id @param {{ wait?: number }} [options] @returns {Promise<any>}
+     */
+    result(id: string, options?: {
+        wait?: number;
+    }): Promise<any>;
+    /** A run with its steps, or null. @param {string} id @returns {Promise<Run | null>} */
+    get(id: string): Promise<Run | null>;
+    /**
+     * The first 100 or `count` open runs, or those of one state and tenant. `prefix` selects by id, `since` and `before` by the end.
+     * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+     *   count?: number }} [options] @returns {Promise<RunSummary[]>}
+     */
+    runs(options?: {
+        state?: RunState | "failing" | "ended";
+        tenant?: string;
+        prefix?: string;
+        since?: number;
+        before?: number;
+        count?: number;
+    }): Promise<RunSummary[]>;
+    /**
+     * At most 1,000 runs of the same list. Give its `cursor` as `after` for the next page.
+     * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+     *   after?: string, count?: number }} [options]
+     * @returns {Promise<{ runs: RunSummary[], has_more: boolean, cursor?: string }>}
+     */
+    page(options?: {
+        state?: RunState | "failing" | "ended";
+        tenant?: string;
+        prefix?: string;
+        since?: number;
+        before?: number;
+        after?: string;
+        count?: number;
+    }): Promise<{
+        runs: RunSummary[];
+        has_more: boolean;
+        cursor?: string;
+    }>;
+}
+export type RunState = "running" | "waiting" | "stuck" | "done" | "failed" | "canceled";
+export type RunCounts = {
+    name: string;
+    running: number;
+    waiting: number;
+    stuck: number;
+    failing: number;
+};
+export type RunSummary = {
+    id: string;
+    state: RunState;
+    tenant?: string;
+    started: number;
+    ended?: number;
+    error?: string;
+    canceled_by?: string;
+};
+export type RunStep = {
+    name: string;
+    kind: "step" | "txn" | "sleep" | "wait" | "child" | "job" | "each" | "deadline" | "undo";
+    began: number;
+    ended?: number;
+    value?: any;
+    counts?: {
+        begun: number;
+        done: number;
+        failed: number;
+        total?: number;
+    };
+    error?: string;
+    due?: number;
+    signals?: string[];
+    signal?: string;
+    target?: string;
+    id?: string;
+    attempts?: number;
+    last_error?: string;
+};
+export type Run = RunSummary & {
+    workflow: string;
+    version?: number;
+    input?: any;
+    result?: any;
+    attempts?: number;
+    is_canceled?: boolean;
+    held_by?: {
+        kind: string;
+        text: string;
+        tenant?: string;
+        step?: string;
+        target?: string;
+        id?: string;
+    };
+    key?: string;
+    priority?: number;
+    is_trimmed?: boolean;
+    reruns?: number;
+    trace_id?: string;
+    attempted?: {
+        name: string;
+        kind: string;
+        began: number;
+        attempts: number;
+        error?: string;
+        version?: number;
+        worker?: string;
+    }[];
+    timeline?: {
+        state: string;
+        step?: string;
+        began: number;
+        ended?: number;
+        has_failed?: boolean;
+    }[];
+    parent?: {
+        workflow: string;
+        id: string;
+    };
+    inbox: {
+        name: string;
+        value?: any;
+        at: number;
+    }[];
+    steps: RunStep[];
+};
+/** The members of one cluster. It connects when it is first used. */
+export class Client {
+    /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
+    constructor(urls?: string | string[], options?: ClientOptions);
+    set timeout(seconds: number);
+    get timeout(): number;
+    /** @param {string} name @param {never} [options] */
+    queue(name: string, options?: never): Queue;
+    /** @param {string} name @param {never} [options] */
+    workflow(name: string, options?: never): Workflow;
+    /** @param {string} name @param {never} [options] */
+    emitter(name: string, options?: never): Emitter;
+    /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
+    workflows(): Promise<RunCounts[]>;
+    /**
+     * Any operation of the API, by its path below /v1. The request goes from member to member until one answers.
+     * @param {string} method
+     * @param {string} path
+     * @param {Record<string, any> | string} fields They may be JSON text.
+     * @param {{ once?: boolean, patience?: number, goesOn?: GoesOn }} options `once` gives a write an Idempotency-Key. Each member has
+     *   `patience` seconds of silence, besides the time that the operation may take. `goesOn` is asked before each repeat.
+     * @returns {Promise<any>}
+     */
+    request(method: string, path: string, fields?: Record<string, any> | string, { once, patience, goesOn }?: {
+        once?: boolean;
+        patience?: number;
+        goesOn?: GoesOn;
+    }): Promise<any>;
+    /** Close the connections. Idle ones do not keep the process alive. */
+    close(): void;
+}
+export function connect(urls?: string | string[], options?: ClientOptions): Client;
+export type ClientOptions = {
+    /**
+     * Default: HOLT_TOKEN.
+     */
+    token?: string | undefined;
+    /**
+     * The PEM file of the authority. Default: HOLT_CA.
+     */
+    ca?: string | undefined;
+    /**
+     * How long a request is tried while no member answers. Default: 30.
+     */
+    timeout?: number | undefined;
+    /**
+     * A table with numbers or booleans as keys arrives as an object, not as a Map. Default: false.
+     */
+    textKeys?: boolean | undefined;
+};
+/**
+ * Run a node with the API at a free port, and return it when it is ready. Throws "not_found", "failed" or "timeout".
+ * @param {{ after(hook: () => Promise<void>): unknown } | null} [context] That of a test of node:test. The node ends with that test.
+ * @param {NodeOptions} [options]
+ * @returns {Promise<TestNode>}
+ */
+export function startNode(context?: {
+    after(hook: () => Promise<void>): unknown;
+} | null, options?: NodeOptions): Promise<TestNode>;
+/** What `startNode` returns. */
+export class TestNode {
+    /** @param {string} program @param {string} [script] */
+    constructor(program: string, script?: string);
+    url: string;
+    /** A client of this node. */
+    get client(): Client;
+    /** What the node has printed and logged so far. @returns {string} */
+    output(): string;
+    /** End the node, and delete its files. @returns {Promise<void>} */
+    close(): Promise<void>;
+}
+export type NodeOptions = {
+    /**
+     * The path or file URL of a Lua script. Default: that of a bare member.
+     */
+    script?: string | {
+        href: string;
+    } | undefined;
+    /**
+     * Default: HOLT_PROGRAM, else `holt` in the PATH.
+     */
+    program?: string | undefined;
+    /**
+     * How long the node may take to become ready. Default: 30.
+     */
+    timeout?: number | undefined;
+};
