@@ -1,10 +1,17 @@
-/* cursors.c - named positions in a journal. They are read at the opening, and stay in memory. */
+/* cursors.c - named positions in a journal. They are read at the opening, and stay in memory.
+ *
+ * Retention may wait for them. A script can register a handler late, so each one counts at first. A cursor
+ * cannot be deleted, so after that only those count that are in use. The list also has the positions of
+ * consumer groups. */
 #include "journal/cursors.h"
 
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "journal/storage/storage.h"
+
+enum { UNUSED_MS = 60000 }; /* Retention waits so long for a reader that is not in use. */
+#define IN_USE UINT64_MAX
 
 struct holt__cursors {
   struct holt_list list;
@@ -15,7 +22,10 @@ struct holt__cursors {
 struct cursor {
   struct holt_list node;
   uint64_t position;
+  uint64_t awaited_until_ms; /* Or IN_USE. */
   enum holt__writeback_state state;
+  bool is_group;
+  bool is_set; /* It is stored, or will be. */
   char name[];
 };
 
@@ -30,19 +40,31 @@ void holt__cursors_free(struct holt_journal *j) {
   free(j->cursors);
 }
 
-static struct cursor *find_cursor(struct holt_journal *j, const char *name) {
+static struct cursor *add_cursor(struct holt_journal *j, const char *name, bool is_group) {
+  struct cursor *cursor = holt_alloc(sizeof *cursor + strlen(name) + 1);
+  memcpy(cursor->name, name, strlen(name) + 1);
+  cursor->is_group = is_group;
+  holt_list_push(&j->cursors->list, &cursor->node);
+  return cursor;
+}
+
+static struct cursor *find_cursor(struct holt_journal *j, const char *name, bool is_group) {
   HOLT_LIST_EACH(&j->cursors->list, at, next) {
     struct cursor *cursor = HOLT_CONTAINER(at, struct cursor, node);
-    if (strcmp(cursor->name, name) == 0) return cursor;
+    if (cursor->is_group == is_group && strcmp(cursor->name, name) == 0) return cursor;
   }
   return NULL;
 }
 
-static struct cursor *add_cursor(struct holt_journal *j, const char *name, uint64_t position) {
-  struct cursor *cursor = holt_alloc(sizeof *cursor + strlen(name) + 1);
-  memcpy(cursor->name, name, strlen(name) + 1);
+static struct cursor *find_or_add(struct holt_journal *j, const char *name, bool is_group) {
+  struct cursor *cursor = find_cursor(j, name, is_group);
+  return cursor != NULL ? cursor : add_cursor(j, name, is_group);
+}
+
+static struct cursor *add_stored(struct holt_journal *j, const char *name, uint64_t position) {
+  struct cursor *cursor = add_cursor(j, name, false);
   cursor->position = position;
-  holt_list_push(&j->cursors->list, &cursor->node);
+  cursor->is_set = true;
   return cursor;
 }
 
@@ -51,7 +73,7 @@ static int load_cursor(void *arg, struct holt_buf key, struct holt_buf value) {
   if (value.len != 8) return HOLT_ECORRUPT;
   memcpy(name, key.data, key.len);
   name[key.len] = '\0';
-  add_cursor(arg, name, holt_get_u64(value.data));
+  add_stored(arg, name, holt_get_u64(value.data));
   return 0;
 }
 
@@ -63,13 +85,14 @@ void holt__cursors_load(struct holt_journal *j) {
 }
 
 int holt_journal_cursor(struct holt_journal *j, const char *name, uint64_t *position) {
-  struct cursor *cursor = find_cursor(j, name);
+  struct cursor *cursor = find_cursor(j, name, false);
+  if (cursor != NULL && !cursor->is_set) return HOLT_ENOTFOUND;
   if (cursor == NULL && j->cursors->is_whole) return HOLT_ENOTFOUND;
   if (cursor == NULL) {
     struct holt_writer stored = {0};
     int rc = holt__journal_record(j, HOLT_LOGSTORE_CURSOR, name, &stored);
     if (rc == 0 && stored.len != 8) rc = HOLT_ECORRUPT;
-    if (rc == 0) cursor = add_cursor(j, name, holt_get_u64(stored.data));
+    if (rc == 0) cursor = add_stored(j, name, holt_get_u64(stored.data));
     holt_writer_free(&stored);
     if (rc != 0) return rc;
   }
@@ -77,12 +100,61 @@ int holt_journal_cursor(struct holt_journal *j, const char *name, uint64_t *posi
   return 0;
 }
 
-void holt_journal_set_cursor(struct holt_journal *j, const char *name, uint64_t position) {
-  struct cursor *cursor = find_cursor(j, name);
-  if (cursor == NULL) cursor = add_cursor(j, name, position);
+static void move(struct cursor *cursor, uint64_t position) {
   cursor->position = position;
+  cursor->awaited_until_ms = IN_USE;
+}
+
+/* The commit that stores the cursor also wakes retention. */
+void holt_journal_set_cursor(struct holt_journal *j, const char *name, uint64_t position) {
+  struct cursor *cursor = find_or_add(j, name, false);
+  move(cursor, position);
+  cursor->is_set = true;
   holt__writeback_move(&cursor->state, HOLT__DIRTY);
   holt__writeback_soon(j);
+}
+
+/* --- For retention -------------------------------------------------------------------------------------- */
+
+static void end_use(const struct holt_journal *j, struct cursor *cursor) {
+  cursor->awaited_until_ms = holt_env_now_ms(j->all->env) + UNUSED_MS;
+}
+
+void holt__cursors_open(struct holt_journal *j) {
+  HOLT_LIST_EACH(&j->cursors->list, at, next) end_use(j, HOLT_CONTAINER(at, struct cursor, node));
+}
+
+void holt_journal_use_cursor(struct holt_journal *j, const char *name, uint64_t position) {
+  int rc = holt_journal_cursor(j, name, &position);
+  if (rc == 0 || rc == HOLT_ENOTFOUND) move(find_or_add(j, name, false), position);
+}
+
+void holt_journal_move_group(struct holt_journal *j, const char *id, uint64_t position) {
+  move(find_or_add(j, id, true), position);
+  holt__journal_stir(j); /* Retention looks in each turn. */
+}
+
+void holt_journal_leave_group(struct holt_journal *j, const char *id) {
+  struct cursor *cursor = find_cursor(j, id, true);
+  if (cursor == NULL) return;
+  end_use(j, cursor);
+  holt__journal_stir(j);
+}
+
+bool holt__cursors_find_slowest(const struct holt_journal *j, struct holt__awaited_reader *out) {
+  const struct cursor *slowest = NULL;
+  uint64_t now_ms = holt_env_now_ms(j->all->env);
+  HOLT_LIST_EACH(&j->cursors->list, at, next) {
+    const struct cursor *cursor = HOLT_CONTAINER(at, struct cursor, node);
+    if (cursor->awaited_until_ms <= now_ms) continue;
+    if (slowest == NULL || cursor->position < slowest->position) slowest = cursor;
+  }
+  if (slowest == NULL) return false;
+  *out = (struct holt__awaited_reader){.kind = slowest->is_group ? "group" : "cursor",
+                                       .name = slowest->name,
+                                       .position = slowest->position,
+                                       .until_ms = slowest->awaited_until_ms};
+  return true;
 }
 
 /* --- With a commit -------------------------------------------------------------------------------------- */

@@ -172,7 +172,10 @@ int holt_journal_open(struct holt_journals *all, const struct holt_journal_confi
     holt_hang_alarm_stop(alarm);
     if (rc != 0) return rc;
   }
-  if (j->opens++ == 0) holt__journal_connect(j);
+  if (j->opens++ == 0) {
+    holt__cursors_open(j);
+    holt__journal_connect(j);
+  }
   *out = j;
   return 0;
 }

@@ -268,6 +268,14 @@ uint64_t holt_journal_find_time(struct holt_journal *journal, uint64_t time_ms);
  * within a second at the latest, and at close. HOLT_ENOTFOUND: there is none of that name. */
 int holt_journal_cursor(struct holt_journal *journal, const char *name, uint64_t *position);
 void holt_journal_set_cursor(struct holt_journal *journal, const char *name, uint64_t position);
+/* Retention without a limit waits for each cursor that was used or moved since the opening, and for the
+ * others during the first minute. A cursor that was never moved is awaited at `position`, and still not
+ * found. */
+void holt_journal_use_cursor(struct holt_journal *journal, const char *name, uint64_t position);
+/* It also waits for a consumer group, whose position is kept in memory only, until a minute after it has
+ * left. */
+void holt_journal_move_group(struct holt_journal *journal, const char *id, uint64_t position);
+void holt_journal_leave_group(struct holt_journal *journal, const char *id);
 /* Small texts kept with the journal (its schema, known peers): `value` len 0 removes. Written like cursors.
  */
 int holt_journal_note(struct holt_journal *journal, const char *key, struct holt_writer *out);
@@ -327,6 +335,9 @@ struct holt_journal_status {
 void holt_journal_status(struct holt_journal *journal, struct holt_journal_status *out);
 /* Why retention or an emit waits for a majority of the voters; "" if neither does. */
 void holt_journal_majority_problem(const struct holt_journal *journal, char out[256]);
+/* The name of a linked holder that does not count because it has no data directory; or NULL. Borrowed until
+ * the loop turns. */
+const char *holt_journal_uncounted_holder(const struct holt_journal *journal);
 #define HOLT_JOURNAL_HINT_BYTES 512
 /* What retention waits for before it frees space on a full disk, and what to do; "" without retention. */
 void holt_journal_room_hint(struct holt_journal *journal, char out[HOLT_JOURNAL_HINT_BYTES]);

@@ -36,6 +36,37 @@ describe("a journal's replica of the previous release", function()
     assert.is_true(back.ok, back.stderr)
   end)
 
+  releases.previous("counts as before if it is in memory, and takes a replica in memory as before", function(OLD, NEW)
+    for name, programs in pairs({ old = { OLD, NEW }, new = { NEW, OLD } }) do
+      local memory = nodes.start({ name = name .. "-memory", program = programs[1], script = SCRIPT })
+      local author = start(programs[2], name .. "-author", { memory })
+      author:eval("assert(log:emit('Changed', 1, { holders = 1 }))")
+      assert.equal(0, author:eval("return log:stats().refused"))
+    end
+  end)
+
+  releases.previous("counts as the member on disk of a client, for holders and for a majority", function(OLD, NEW)
+    local function start_in(cluster, program, name, connect)
+      local flags = { "--data", nodes.folder() .. "/" .. name }
+      return nodes.start({ name = name, program = program, script = SCRIPT, connect = connect, flags = flags,
+        client = cluster.client, options = { cluster = cluster } })
+    end
+    local hub = start_in({ members = 1 }, OLD, "hub")
+    local depot = start_in({ client = true }, NEW, "depot", { hub })
+    depot:eval("assert(log:emit('Changed', 1, { holders = 1, majority = true, timeout = 20 }))")
+  end)
+
+  releases.previous("is backed up without a flag, and restores that file", function(OLD, NEW)
+    local run = require("holt").process.run
+    local old, file, folder = start(OLD, "old"), nodes.folder() .. "/backup", nodes.folder() .. "/again"
+    old:eval("assert(log:emit('Changed', 7, { key = 'order-7' }))")
+    for _, command in ipairs({ { NEW, "backup", file, "--control", old.control }, { OLD, "restore", file, "--data", folder } }) do
+      local result = assert(run(command))
+      assert.is_true(result.ok, result.stderr)
+    end
+    assert.same({ 7 }, start(OLD, "again"):eval("return numbers('order-7')"))
+  end)
+
   releases.previous("is the centre of a gateway that only sends, and confirms what the gateway drops", function(OLD)
     local WATCH = "refused = 0 log.events:on('refused', function() refused = refused + 1 end)"
     local centre = start(OLD, "centre")

@@ -126,7 +126,7 @@ describe("a gateway whose journal has filled its disk", function()
         fill(s, "log, 10000")
         fill(s, "log, 10")
         s:heal()
-        s:run(30)
+        s:run(90) -- The unused cursors keep the entries for a minute.
         assert_writes(s, 10000)
       end)
     end

@@ -1,4 +1,4 @@
---- holt backup: writes a snapshot of a cluster's whole state into one file, and with --journals the journals of the node.
+--- holt backup: writes a snapshot of a cluster's whole state into one file, with the journals of the node.
 local archive = require("holt.cli.lib.transfer.archive")
 local aside = require("holt.cli.lib.transfer.aside")
 local asking = require("holt.cli.lib.ask")
@@ -7,6 +7,11 @@ local lists = require("holt.util.lists")
 local progress_bar = require("holt.util.progress")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
+
+local WHOLE = "the whole state (all shared objects)"
+local PART = "the shared objects but not the node's journals"
+local WITHOUT = "--no-journals backs up only the shared objects"
+local STORE_ERRORS = { corrupt = true, disk_full = true, io = true, locked = true }
 
 -- Hand each piece of a snapshot to `write`, and return their size. `pin` is another snapshot, which stays open meanwhile.
 local function fetch(carrier, snapshot, pin, write)
@@ -32,15 +37,10 @@ local function fetch_objects(carrier, copy, pin, write)
   end
 end
 
-local function run(carrier, path)
-  local file <close> = transfer.must(aside.new(path))
-  local copy = carrier:ask("copy", {})
+-- Write the file that has only the shared objects.
+local function write_objects(carrier, file, path, copy, contents)
   fetch_objects(carrier, copy, nil, function(bytes) transfer.must(file:write(bytes)) end)
   transfer.must(file:finish())
-  local contents = "the whole state (all shared objects)"
-  if copy.has_journals then
-    contents = "the shared objects but not the node's journals (--journals includes them)"
-  end
   term.say("backup: %s has %s, %d bytes; holt restore %s lists its contents", path, contents, copy.size, path)
   return 0
 end
@@ -55,14 +55,9 @@ local function accept_lost(carrier)
   end
 end
 
-local function run_with_journals(carrier, path, accepts_lost)
-  local file <close> = transfer.must(aside.new(path))
-  if accepts_lost then
-    accept_lost(carrier)
-  end
-  local copies = carrier:ask("copy_all", {})
+local function write_archive(carrier, file, path, copies, is_unasked)
   local objects, journals = copies.objects, copies.journals
-  local head = { node = copies.node, time = math.floor(core.wall()), has_objects = objects ~= nil }
+  local head = { node = copies.node, time = math.floor(core.wall()), has_objects = objects ~= nil, is_unasked = is_unasked }
   head.journals = journals and unpack_names(journals.names64)
   head.behind = journals and unpack_names(journals.behind64) or {}
   head.closed = journals and unpack_names(journals.closed64)
@@ -76,34 +71,73 @@ local function run_with_journals(carrier, path, accepts_lost)
   writer:finish()
   archive.warn("backup", head)
   term.say("backup: %s has %s, %d bytes; holt restore %s lists its contents", path, archive.describe(head), writer.size, path)
+  if is_unasked and head.behind[1] then
+    term.say("backup: %s", WITHOUT)
+  elseif is_unasked and not objects then
+    term.say("backup: %s is no member, so the file has no shared objects; to back those up, ask a member", head.node)
+  end
   return #head.behind == 0 and 0 or 1
+end
+
+-- Without a flag the backup has whatever the node has on its disk.
+local function back_up_all(carrier, file, path)
+  local is_answered, answer = pcall(carrier.ask, carrier, "copy_all", {})
+  if is_answered and answer.journals then
+    return write_archive(carrier, file, path, answer, true)
+  elseif is_answered then
+    return write_objects(carrier, file, path, answer.objects, WHOLE)
+  elseif answer.code == "unsupported" or answer.code == "not_found" then
+    local copy = carrier:ask("copy", {}) -- A node that is no member refuses this, and says where to ask.
+    if copy.has_journals and answer.code == "unsupported" then
+      return write_objects(carrier, file, path, copy, PART .. ", which are in memory")
+    end
+  end
+  error(answer, 0)
+end
+
+local function back_up(carrier, path, values)
+  local file <close> = transfer.must(aside.new(path))
+  if values.no_journals then
+    local copy = carrier:ask("copy", {})
+    return write_objects(carrier, file, path, copy, copy.has_journals and PART or WHOLE)
+  elseif values.accept_lost then
+    accept_lost(carrier)
+  elseif not values.journals then
+    local is_done, result = pcall(back_up_all, carrier, file, path) ---@type boolean, any
+    if is_done then
+      return result
+    elseif STORE_ERRORS[result.code] then
+      result.message = ("%s; %s"):format(result.message, WITHOUT)
+    end
+    error(result, 0)
+  end
+  return write_archive(carrier, file, path, carrier:ask("copy_all", {}))
 end
 
 return {
   name = "backup",
   usage = "holt backup [NODE] FILE [options]",
-  summary = "Back up all shared objects to one file while the cluster is running. The backup is a consistent snapshot, and works with or "
-    .. "without data directories. With --journals, the file also contains the journals of that node.",
+  summary = "Back up all shared objects and a node's journals to one file while the cluster is running. The backup is a consistent "
+    .. "snapshot. The objects need no data directories. The backup of a node that is not a member has only its journals.",
   examples = {
-    { "holt backup shop.backup --node n1", "back up the cluster through any of its members" },
-    { "holt backup shop.backup --journals --node n1", "also back up the journals of n1, consistent with the objects" },
+    { "holt backup shop.backup --node n1", "back up the cluster through any of its members, with that member's journals" },
+    { "holt backup shop.backup --no-journals --node n1", "back up only the shared objects" },
     { "holt backup n1 shop.backup --connect office:7001 --keys ops.keys", "back up a remote cluster to a file on this machine" },
   },
   flags = asking.operator_flags(
     { "local", help = "back up this node's local state; works without a quorum" },
-    { "journals", help = "include the node's journals; for a node that is not a member, back up only its journals" },
+    { "journals", help = "fail if the journals are in memory, and let holt restore --replace replace the journals of a directory" },
+    { "no-journals", help = "leave out the node's journals, and the key of its data directory" },
     { "accept-lost", help = "implies --journals; record the handled entries that no member has as lost, so that later backups succeed" }
   ),
   arguments = { min = 1, max = 2, names = "FILE" },
   run = function(values, arguments)
     asking.name_node(values, arguments[2] and arguments[1])
     asking.check_operator(values)
-    local exit = transfer.run("backup", values, function(carrier)
-      if values.journals or values.accept_lost then
-        return run_with_journals(carrier, arguments[#arguments], values.accept_lost)
-      end
-      return run(carrier, arguments[#arguments])
-    end)
+    if values.no_journals and (values.journals or values.accept_lost) then
+      term.stop(2, "--no-journals cannot be combined with --%s; give only one of them", values.journals and "journals" or "accept-lost")
+    end
+    local exit = transfer.run("backup", values, function(carrier) return back_up(carrier, arguments[#arguments], values) end)
     asking.advise_local(values, exit)
     return exit
   end,

@@ -77,7 +77,7 @@ local function restore_objects(file, first, path, folder, values)
   end
   check(path, held:finish())
   if values.journals_only or values.new_key then
-    transfer.fail("%s has no journals: it was made without holt backup --journals; nothing was changed", path)
+    transfer.fail("%s has no journals: its node had none on disk, or holt backup left them out; nothing was changed", path)
   elseif folder then
     say_cluster(folder, settle(held, folder, values))
   else
@@ -85,12 +85,19 @@ local function restore_objects(file, first, path, folder, values)
   end
 end
 
-local function begin_journals(folder, values)
-  local journals, err = core.journals_restore(folder .. "/journal", values.replace, values.new_key)
-  if not journals and err.code == "exists" then
+-- Returns nil if the directory keeps its own journals. They may be newer than those of a backup for which no flag asked.
+-- A directory with the mark has those of an interrupted restore.
+local function begin_journals(head, folder, values)
+  local may_keep = head.is_unasked and not values.journals_only and not files.stat(folder .. "/" .. MARK)
+  local journals, err = core.journals_restore(folder .. "/journal", values.replace and not may_keep, values.new_key)
+  if journals or err.code ~= "exists" then
+    return transfer.must(journals, err)
+  elseif not may_keep then
     transfer.fail("%s; give another directory, or --replace", err.message)
+  elseif not head.has_objects then
+    transfer.fail("%s; give another directory, or --journals-only --replace", err.message)
   end
-  return transfer.must(journals, err)
+  return nil
 end
 
 local function say_journals(folder, head, values)
@@ -123,6 +130,9 @@ local function put_in_place(head, held, journals, folder, values)
   end
   if journals then
     say_journals(folder, head, values)
+  elseif head.journals then
+    term.say("restore: %s keeps its own journals, with their key and cursors. To replace them by those of the backup, run the command "
+      .. "again with --journals-only --replace", folder)
   end
 end
 
@@ -133,7 +143,7 @@ local function restore_archive(file, path, folder, values)
     transfer.fail("%s has no journals; nothing was changed", path)
   end
   local held <close> = core.state_new()
-  local journals <close> = folder and head.journals and begin_journals(folder, values)
+  local journals <close> = folder and head.journals and begin_journals(head, folder, values)
   for kind, bytes in frames do
     if kind == archive.OBJECTS then
       check(path, held:feed(bytes))
@@ -144,7 +154,9 @@ local function restore_archive(file, path, folder, values)
   if head.has_objects then
     check(path, held:finish())
   end
-  archive.warn("restore", head)
+  if journals or not folder then
+    archive.warn("restore", head)
+  end
   if not folder then
     if head.has_objects then
       tell_objects(path, held:about())
@@ -202,7 +214,8 @@ return {
   name = "restore",
   usage = "holt restore FILE [--data FOLDER] [options]",
   summary = "Restore a backup into a data directory. The directory becomes the first member of a new cluster, and gets the journals too if "
-    .. "the backup has any. Without a directory, the command verifies the backup and lists its contents.",
+    .. "the backup has any. It keeps its own journals, unless the backup was made with --journals or you pass --journals-only. "
+    .. "Without a directory, the command verifies the backup and lists its contents.",
   examples = {
     { "holt restore shop.backup", "verify the backup, and list its contents" },
     { "holt restore shop.backup --data data/n1", "restore it; then start the member with: holt run shop.lua --name n1 --data data/n1 …" },

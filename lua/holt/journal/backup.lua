@@ -1,4 +1,4 @@
---- The node's part of `holt backup --journals`: a snapshot of its journals that fits one of the shared objects.
+--- The node's part of `holt backup`: a snapshot of its journals that fits one of the shared objects.
 --
 -- 1. The journals drop no entry and save no cursor from here on.
 -- 2. A member takes the snapshot of the objects.

@@ -23,6 +23,7 @@ local batches = require("holt.journal.batches")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local group_retention = require("holt.journal.group_retention")
 local locks = require("holt.objects.lock")
 local must = require("holt.util.must")
 local places = require("holt.journal.place")
@@ -145,6 +146,7 @@ local function save(self, lock)
     local ok, err = self.place:save({ fence = lock.fence, timeout = math.max(lock.ends - core.now(), AGAIN) })
     if ok then
       self.unsaved, self.save_at, self.problem = 0, math.huge, nil
+      group_retention.move(self, self.passed)
       return
     elseif err and (err.code == "fenced" or err.code == "closed") then
       error(err, 0)
@@ -432,7 +434,11 @@ local function await_lock(self)
     return not place:is_new(entry)
   end)
   local requester = core.go_quiet(request_turns, self)
-  local _ <close> = defer(function() requester:cancel() end)
+  local follower = core.go_quiet(group_retention.follow, self)
+  local _ <close> = defer(function()
+    requester:cancel()
+    follower:cancel()
+  end)
   return (must(log.node:lock("holt.group." .. self.id, LOCK)))
 end
 
@@ -456,6 +462,7 @@ local function take_turn(self)
   handler.is_waiting = false
   if has_gone_back then
     self.idle_in = nil
+    self.passed = 0
   end
   if not has_begun then
     place:begin((must(reader.resolve(log, handler.from, handler.what))))
@@ -473,6 +480,7 @@ local function take_turn(self)
   pcall(core.sleep, 0) -- a cancel that met the end of a wait is raised here, and not in the last save
   if lock:is_held() then
     local has_new_fork = place:pass(self.position)
+    self.passed = has_new_fork and 0 or self.position
     save(self, lock)
     if place:is_saved() and not has_new_fork then
       self.idle_in = history
@@ -498,6 +506,8 @@ function M.serve(handler, handle, report)
   local self = { handler = handler, id = id, place = places.new(handler.log, id, handler.group), handle = handle, report = report,
     position = 0, passed = 0, unsaved = 0, save_at = math.huge, pass_at = math.huge, patience = PATIENCE }
   handler.member = self
+  group_retention.join(self)
+  local _ <close> = defer(function() group_retention.leave(self) end)
   while not handler.is_off do
     local ok, raised = pcall(take_turn, self)
     handler.lock = nil

@@ -10,6 +10,7 @@ local emitter = require("holt.script.emitter")
 local equal_by = require("holt.util.equal_by")
 local errors = require("holt.errors")
 local gaps = require("holt.journal.gaps")
+local group_retention = require("holt.journal.group_retention")
 local habits = require("holt.util.habits")
 local handlers = require("holt.journal.handlers")
 local log_limit = require("holt.script.log_limit")
@@ -425,6 +426,7 @@ function M.open(node, name, given, addresses)
   log.messages = log.codecs.messages
   node.journals_open[name] = log
   node._has_opened_journal = true
+  group_retention.open(log)
   peers.redial(log)
   peers.announce(log, addresses)
   core.go(function() -- the script sets its handlers first

@@ -1,7 +1,9 @@
 --- Who is told of a journal's holder, and whom it dials: the entry `EventPeer` at listening, and the peers known from before.
 -- @module holt.journal.peers
 local core = require("holt.core")
+local link_peers = require("holt.link.peers")
 local lists = require("holt.util.lists")
+local log_limit = require("holt.script.log_limit")
 
 local M = {}
 
@@ -142,17 +144,41 @@ function M.forget_if_member(log, address)
   end
 end
 
----Dial who is known from before. Members are left to the cluster, which dials them too, and stops when they move or are removed.
+---@param node holt.Node
+---@param address string
+---@return boolean
+local function is_dialled(node, address)
+  return lists.any(node:peers(), function(peer) return peer.wanted == address or peer.address == address end)
+end
+
+-- This runs as a task, because the script may still call `node:connect` for the address.
+---@param log holt.Log
+---@param address string
+local function warn_of_forgetting(log, address)
+  local node = log.node
+  if not is_dialled(node, address) and log_limit.is_due(node, "forgotten peer " .. address) then
+    local text = "%s: journal '%s' forgets its earlier peer %s, because the option 'connect' does not have that address; add it there "
+      .. "if this node needs it"
+    core.log("warn", text:format(node.name, log.name, address))
+  end
+end
+
+---Dial who is known from before, unless the node's option `connect` says whom to dial. The other peers are then forgotten, or a later
+---start without that option would dial them. Members are left to the cluster, which follows them when they move or are removed.
 ---@param log holt.Log
 function M.redial(log)
   if not log.redials then
     return
   end
+  local node = log.node
   for _, address in ipairs(M.known(log)) do
-    if is_address_of_member(log.node, address) then
+    if is_address_of_member(node, address) then
       M.forget(log, address)
-    else
-      log.node:connect(address) -- the same address gives the same peer; one that is none any more is let be
+    elseif not node[link_peers.HAS_CONNECT] then
+      node:connect(address) -- the same address gives the same peer; one that is none any more is let be
+    elseif not is_dialled(node, address) then
+      M.forget(log, address)
+      core.go(warn_of_forgetting, log, address)
     end
   end
 end

@@ -679,7 +679,7 @@ end
 ---The position of this holder before which no entry is new. It takes a few look-ups for each author that has new entries.
 ---Raises an error table.
 ---@return integer
-function Place:find_start()
+function Place:find_first_new()
   self:survey()
   local box = self.log[1]
   local first, start = must(core.journal_bounds(box))
@@ -703,6 +703,13 @@ function Place:find_start()
       start = math.min(start, start_of(self.log, tip, range.from, range.to) or start)
     end
   end
+  return start
+end
+
+---The same for a turn, which also reports the entries that the group has missed.
+---@return integer
+function Place:find_start()
+  local start = self:find_first_new()
   gaps.check_place(self.log, self) -- The reader notices what retention drops after this.
   return start
 end

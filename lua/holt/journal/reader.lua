@@ -568,6 +568,9 @@ function M.new(log, given, what)
     error(err, 0)
   end
   self.position = position
+  if self.cursor then
+    core.journal_use_cursor(log[1], self.cursor, position)
+  end
   if not self.follow then
     local _, next_one = core.journal_bounds(log[1])
     self.limit = next_one

@@ -49,6 +49,8 @@ M.LINKED = {}
 M.CLIENT_LINKED = {}
 ---The field of a node with the addresses that it gave up before they were ever linked, each with the reason.
 M.GIVEN_UP = {}
+---The field of a node that is true if its option `connect` has an address.
+M.HAS_CONNECT = {}
 ---The field of a node with a wait queue. It is woken after each event of a peer, and when the node closes.
 M.CHANGED = {}
 

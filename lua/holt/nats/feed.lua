@@ -423,6 +423,7 @@ function Feed:open()
     return nil, err
   end
   self.position = position
+  core.journal_use_cursor(self.log[1], self.cursor, position)
   self.log.cursors_used[self.cursor], self.client.parts[self] = owner or self.owner, true
   scope.depend_on(self.client)
   scope.add(FEED, self, self.log.node)

@@ -357,6 +357,7 @@ function M.new(given)
       node.events:fire("listening", actual)
     end)
   end
+  node[peers.HAS_CONNECT] = #list_of(settings.connect) > 0
   for _, address in ipairs(lists.joined(list_of(settings.connect), list_of(settings.cluster and settings.cluster.join))) do
     local peer, failure = node:connect(address)
     if not peer then

@@ -120,6 +120,18 @@ function core.journal_cursor(box, name) end
 ---@return holt.Error? err
 function core.journal_set_cursor(box, name, position) end
 
+---Retention without a limit waits for this cursor from now on.
+---@param box userdata
+---@param name string
+---@param position integer Where it waits while the cursor is not stored.
+function core.journal_use_cursor(box, name, position) end
+
+---Retention without a limit waits for this consumer group.
+---@param box userdata
+---@param id string
+---@param position integer|nil With nil it waits for only one more minute.
+function core.journal_move_group(box, id, position) end
+
 ---@param box userdata
 ---@param key string
 ---@return string|nil text

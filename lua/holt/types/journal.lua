@@ -11,12 +11,13 @@
 ---@field timeout? number Seconds that this call waits for a compaction, a stalled disk, or another program's lock.
 ---@field fetch? boolean `false`: send entries to other replicas, and receive none. Default true.
 ---Drop the oldest entries beyond this age in seconds, count or size. With `confirmed_by`, drop only entries that these nodes have.
+---Without a limit, that also waits for this node's cursors and groups.
 ---`confirmed_by = { majority = true }` stands for a majority of the cluster's voters.
 ---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[]|{ majority: boolean } }
 ---The largest entry that this node emits, including up to 5 KiB of metadata. At most 4 MiB.
 ---@field max_entry_bytes? integer Default 1 MiB.
 ---@field announce? boolean Write an entry `EventPeer` that says where this node listens. Default true.
----@field redial? boolean At the start, connect to the nodes that this node was linked to before. Default true.
+---@field redial? boolean If the node has no `connect`, dial the nodes that it has reached before. Default true.
 
 ---@class holt.EmitOptions
 ---@field key? string What the entry is about, such as `"order-17"`: 1 to 255 bytes. `log:read` finds its entries by an index.
@@ -225,7 +226,7 @@ function Log:compact(options) end
 ---@return holt.Error? err closed
 function Log:ready(options) end
 
----The addresses that it connects to at each start, because this node was linked to them once.
+---The addresses that this node has reached once, and dials at a start without `connect`.
 ---@return string[] addresses
 function Log:known_peers() end
 

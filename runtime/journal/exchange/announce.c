@@ -95,11 +95,21 @@ void holt__exchange_tell_tips(struct holt_journal *j, const struct holt__exchang
   if (told > 0 || count == 0) holt__exchange_post(j, x);
 }
 
+void holt__exchange_tell_if_in_memory(struct holt_journal *j, const struct holt__exchange *x) {
+  if (j->all->directory != NULL) return;
+  holt__exchange_begin(j, 0);
+  holt_write_u8(&j->exchanges->out, MAJORITY_ANSWER);
+  holt_write_u16(&j->exchanges->out, 0);
+  holt_write_text8(&j->exchanges->out, IN_MEMORY);
+  holt__exchange_post(j, x);
+}
+
 void holt__exchange_tell_all(struct holt_journal *j, struct holt__exchange *x) {
   uint32_t chain = 0;
   uint8_t flags = holt__replica_owes(x->replica, HOLT__OWE_QUESTION) ? ASKS : 0;
   x->owes_end = holt__replica_heard(x->replica) != HOLT__HEARD_TIPS && holt_dag_link_withholds(link_of(x));
   x->active_ms = holt_env_now_ms(j->all->env);
+  holt__exchange_tell_if_in_memory(j, x);
   holt_dag_link_reset_horizons(link_of(x));
   if (!x->owes_end) holt__exchange_tell_horizons(j, x);
   holt__exchange_begin(j, 0);

@@ -19,6 +19,8 @@ enum {
 /* Types of messages, after those of dag/exchange.h. */
 enum { MAJORITY_QUESTION = 6, MAJORITY_ANSWER = 7, ON_DISK = 8 };
 enum { MARK_BYTES = HOLT_DAG_KEY + 8, MARKS_MAX = 256 };
+/* The reason in the answer by which a replica says that it is in memory. The protocol fixes these words. */
+#define IN_MEMORY "it has no data directory"
 
 /* The entries of an author up to a number. */
 struct holt__mark {
@@ -107,6 +109,8 @@ void holt__exchange_tell_horizons(struct holt_journal *j, struct holt__exchange 
 /* News of these tips, as far as the neighbour wants them; with none at all, the greeting. */
 void holt__exchange_tell_tips(struct holt_journal *j, const struct holt__exchange *x,
                               const struct holt_dag_ref *refs, size_t count);
+/* Call it before anything that shows which entries are here. */
+void holt__exchange_tell_if_in_memory(struct holt_journal *j, const struct holt__exchange *x);
 void holt__exchange_tell_all(struct holt_journal *j, struct holt__exchange *x);
 /* A neighbour that knows nothing of the author needs this first. */
 void holt__exchange_send_opening(struct holt_journal *j, struct holt__exchange *x, uint32_t chain);

@@ -6,6 +6,8 @@
  *   precedes the entries, so a member knows in time that it must keep them.
  * - An answer counts for a short time, and only on its connection: the voters may change. An entry is
  *   confirmed if the answer covers its number, and that neighbour holds this very entry.
+ * - A replica without a data directory says so in an answer without marks, which 0.9.0 takes for the reason
+ *   of a wait. A missing ON_DISK does not tell that, since a member sends none to its clients.
  * - A wait that lasts is logged once, with its reason. */
 #include "journal/exchange/majority.h"
 
@@ -102,6 +104,10 @@ static int hear_answer(struct holt_journal *j, struct holt__exchange *x, struct 
   struct holt_buf marks = holt_read_bytes(in, (size_t)holt_read_u16(in) * MARK_BYTES);
   holt_read_text8(in, why);
   if (in->failed || holt_reader_left(in) > 0) return HOLT_EPROTOCOL;
+  if (marks.len == 0 && strcmp(why, IN_MEMORY) == 0) {
+    x->peer->is_in_memory = true;
+    return 0;
+  }
   forget_expired(j, &x->vouched);
   for (size_t at = 0; at < marks.len; at += MARK_BYTES) {
     const uint8_t *author = marks.data + at;
@@ -148,6 +154,7 @@ void holt__majority_require(struct holt_journal *j, bool is_required) {
 
 void holt__majority_begin(struct holt_journal *j, struct holt__exchange *x) {
   x->begun_ms = now_ms(j);
+  holt__exchange_tell_if_in_memory(j, x); /* Our runs may go before our tips, and also show what we hold. */
   announce_need(j, x);
   if (j->all->directory == NULL) return;
   if (j->options.is_one_way || holt_link_is_client(x->peer->link)) return;

@@ -7,12 +7,14 @@
 
 #include "journal/core/core.h"
 
-/* Other modules only read it. It lives until its link is down and its last message is dealt with. */
+/* Other modules only read it, but for `is_in_memory`. It lives until its link is down and its last message is
+ * dealt with. */
 struct holt__journal_peer {
   struct holt_link *link;         /* NULL: the link is down. */
   uint64_t source;                /* Names it in the indexes. */
   struct holt_identity *identity; /* One reference; NULL without keys. */
   char name[HOLT_NAME_MAX + 1];
+  bool is_in_memory; /* It has said that it has no data directory. */
 };
 
 /* A received run. It belongs to the caller from holt__inbound_new to holt__inbound_done. */

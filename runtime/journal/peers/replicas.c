@@ -57,6 +57,10 @@ enum holt__heard holt__replica_heard(const struct holt__replica *r) {
   return r->heard;
 }
 
+bool holt__replica_counts(const struct holt_journal *j, const struct holt__replica *r) {
+  return !r->peer->is_in_memory || j->all->directory == NULL;
+}
+
 static void check_invariant(const struct holt__replica *r) {
   HOLT_ASSERT(r->link != NULL);
   if (r->debts & HOLT__OWE_QUESTION) HOLT_ASSERT(r->debts & HOLT__OWE_HAVE);
@@ -147,17 +151,27 @@ const struct holt__journal_peer *holt__replicas_peer(const struct holt_journal *
   return NULL;
 }
 
+static bool holds(const struct holt_journal *j, const struct holt__replica *r, uint32_t chain,
+                  uint64_t number) {
+  return holt__replica_counts(j, r) && holt_dag_link_holds(r->link, chain, number);
+}
+
 uint32_t holt__replicas_holding(const struct holt_journal *j, uint32_t chain, uint64_t number) {
   uint32_t count = 0;
-  HOLT_LIST_EACH(&j->replicas->list, at, next)
-    count += holt_dag_link_holds(replica_at(at)->link, chain, number);
+  HOLT_LIST_EACH(&j->replicas->list, at, next) count += holds(j, replica_at(at), chain, number);
   return count;
 }
 
 bool holt__replicas_any_holds(const struct holt_journal *j, uint32_t chain, uint64_t number) {
   HOLT_LIST_EACH(&j->replicas->list, at, next)
-    if (holt_dag_link_holds(replica_at(at)->link, chain, number)) return true;
+    if (holds(j, replica_at(at), chain, number)) return true;
   return false;
+}
+
+const char *holt_journal_uncounted_holder(const struct holt_journal *j) {
+  HOLT_LIST_EACH(&j->replicas->list, at, next)
+    if (!holt__replica_counts(j, replica_at(at))) return replica_at(at)->peer->name;
+  return NULL;
 }
 
 bool holt_journal_holder_has_more(const struct holt_journal *j, const char *node, const uint8_t key[32],
@@ -189,7 +203,8 @@ bool holt__replicas_node_holds(const struct holt_journal *j, const char *node, u
                                uint64_t number) {
   HOLT_LIST_EACH(&j->replicas->list, at, next) {
     const struct holt__replica *r = replica_at(at);
-    if (strcmp(r->peer->name, node) == 0) return holt__replica_confirms(j, r, chain, number);
+    if (strcmp(r->peer->name, node) != 0) continue;
+    return holt__replica_counts(j, r) && holt__replica_confirms(j, r, chain, number);
   }
   return false;
 }

@@ -36,6 +36,8 @@ void holt__replica_free(struct holt_journal *j, struct holt__replica *r);
 struct holt_dag_link *holt__replica_link(const struct holt__replica *r);
 const char *holt__replica_name(const struct holt__replica *r);
 enum holt__heard holt__replica_heard(const struct holt__replica *r);
+/* Whether its copy of an entry counts. A node on disk does not count a copy in memory. */
+bool holt__replica_counts(const struct holt_journal *j, const struct holt__replica *r);
 /* Assert that the move is allowed, make it, and check the invariant. */
 void holt__replica_move(struct holt__replica *r, enum holt__heard to);
 void holt__replica_owe(struct holt__replica *r, unsigned debts);
@@ -61,12 +63,12 @@ void holt__replicas_admitted(struct holt_journal *j, const struct holt_dag_admit
 bool holt__replicas_await_have(const struct holt_journal *j);
 /* NULL: no replica has that source. */
 const struct holt__journal_peer *holt__replicas_peer(const struct holt_journal *j, uint64_t source);
-/* Of an entry: how many hold it, whether any does, and whether the node of that name does. */
+/* Of the replicas that count: how many hold an entry, whether any does, and whether that node does. */
 uint32_t holt__replicas_holding(const struct holt_journal *j, uint32_t chain, uint64_t number);
 bool holt__replicas_any_holds(const struct holt_journal *j, uint32_t chain, uint64_t number);
 bool holt__replicas_node_holds(const struct holt_journal *j, const char *node, uint32_t chain,
                                uint64_t number);
-/* Whether retention may count this replica, or any, as a holder of the entry. */
+/* Whether this replica, or any, has confirmed the entry. One in memory can still vouch for a majority. */
 bool holt__replica_confirms(const struct holt_journal *j, const struct holt__replica *r, uint32_t chain,
                             uint64_t number);
 bool holt__replicas_any_confirms(const struct holt_journal *j, uint32_t chain, uint64_t number);

@@ -9,7 +9,8 @@
  *
  * With confirmers, a cut ends at the first entry that one of them lacks, by what it has said on its present
  * connection, even if it has confirmed that entry before. The same holds for a majority of the voters. A node
- * that is no member asks for that once a cut is worth it.
+ * that is no member asks for that once a cut is worth it. Without a limit, a cut also ends at the slowest
+ * cursor or consumer group of this node: see cursors.c.
  *
  * On a full disk a cut must fit into the store's reserve. What it needs depends on the keys and authors of
  * its entries, so the step shrinks after a failure, and grows slowly after a success. */
@@ -17,7 +18,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "base/mem.h"
+#include "journal/cursors.h"
 #include "journal/retention/retention_impl.h"
 #include "journal/storage/pages.h"
 #include "journal/storage/storage.h"
@@ -267,11 +270,21 @@ void holt_journal_majority_problem(const struct holt_journal *j, char out[256]) 
   holt__majority_problem(j, j->retention->needs_majority, out);
 }
 
+/* The position below which the cursors and groups of this node have dealt with all entries. */
+static uint64_t behind_read(struct holt_journal *j) {
+  struct holt__awaited_reader slowest;
+  uint64_t next = holt_logstore_next(j->log);
+  if (!holt__cursors_find_slowest(j, &slowest) || slowest.position >= next) return next;
+  if (slowest.until_ms != UINT64_MAX)
+    holt_timer_start(&j->retention->unused_timer, slowest.until_ms - holt_env_now_ms(j->all->env));
+  return slowest.position;
+}
+
 /* The position below which entries may go whatever their number and size. */
 static uint64_t behind_old(struct holt_journal *j) {
   struct holt_kv_txn *txn;
   uint64_t up_to = 0;
-  if (!has_limit(j)) return holt_logstore_next(j->log);
+  if (!has_limit(j)) return behind_read(j);
   if (j->retention->keep_ms == 0) return 0;
   holt__age_look(j);
   if (holt_kv_begin(j->all->kv, &txn) != 0) return 0;
@@ -300,14 +313,24 @@ static uint64_t minutes_until_older(struct holt_journal *j) {
   return late;
 }
 
+static void hint_without_limit(const struct holt_journal *j, char out[HOLT_JOURNAL_HINT_BYTES]) {
+  struct holt__awaited_reader slowest;
+  char reader[350] = "";
+  if (holt__cursors_find_slowest(j, &slowest) && slowest.position < holt_logstore_next(j->log))
+    snprintf(reader, sizeof reader, ", and the %s '%s' has moved on from position %" PRIu64, slowest.kind,
+             slowest.name, slowest.position);
+  snprintf(out, HOLT_JOURNAL_HINT_BYTES,
+           "the journal frees space once the nodes in keep.confirmed_by have its entries%s; to write sooner, "
+           "free disk space",
+           reader);
+}
+
 void holt_journal_room_hint(struct holt_journal *j, char out[HOLT_JOURNAL_HINT_BYTES]) {
   char age[200] = "";
   out[0] = '\0';
   if (!may_drop(j)) return;
   if (!has_limit(j)) {
-    snprintf(out, HOLT_JOURNAL_HINT_BYTES,
-             "the journal frees space once the nodes in keep.confirmed_by have its entries; to write sooner, "
-             "free disk space");
+    hint_without_limit(j, out);
     return;
   }
   uint64_t minutes = j->retention->keep_ms > 0 ? minutes_until_older(j) : 0;
@@ -384,9 +407,21 @@ struct holt__cut holt__retention_cut(struct holt_journal *j, bool is_urgent) {
   return result;
 }
 
+static void warn_if_confirmer(struct holt_journal *j, const char *node) {
+  if (j->retention->has_warned_of_memory || !holt__retention_has_confirmer(j, node)) return;
+  j->retention->has_warned_of_memory = true;
+  holt_log(HOLT_LOG_WARN,
+           "%s: journal '%s' keeps all entries, because '%s' in keep.confirmed_by has no data directory; "
+           "give that node the option 'data'",
+           j->all->node_name, j->name, node);
+}
+
 void holt__retention_confirm(struct holt_journal *j, const struct holt__replica *replica) {
   if (holt__needs_confirmation(j)) holt__retention_look_soon(j);
-  holt__unconfirmed_confirm(j, replica);
+  if (holt__replica_counts(j, replica))
+    holt__unconfirmed_confirm(j, replica);
+  else
+    warn_if_confirmer(j, holt__replica_name(replica));
 }
 
 /* --- Beginning and end ---------------------------------------------------------------------------------- */
@@ -418,6 +453,8 @@ void holt__retention_init(struct holt_journal *j, const struct holt_journal_conf
   j->retention = holt_alloc(sizeof *j->retention);
   holt_timer_init(&j->retention->timer, j->all->env, stir, j);
   j->retention->timer.name = "the retention of a journal";
+  holt_timer_init(&j->retention->unused_timer, j->all->env, stir, j);
+  j->retention->unused_timer.name = "the wait of a journal for an unused cursor";
   take_limits(j, config);
 }
 
@@ -452,6 +489,7 @@ void holt__retention_stop(struct holt_journal *j) {
   holt_timer_stop(&j->retention->unconfirmed.refusal_timer);
   holt_timer_stop(&j->retention->confirmations.timer);
   holt_timer_stop(&j->retention->timer);
+  holt_timer_stop(&j->retention->unused_timer);
   holt_journal_page_free(j->retention->confirmations.ahead);
   holt_journal_page_free(j->retention->unconfirmed.ahead);
   holt_journal_page_free(j->retention->ahead);

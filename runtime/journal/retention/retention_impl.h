@@ -54,7 +54,10 @@ struct holt__retention {
   size_t confirmer_count;
   bool needs_majority, is_suspended;
 
+  bool has_warned_of_memory;
+
   struct holt_timer timer;
+  struct holt_timer unused_timer;  /* It ends the wait for a reader that is not in use. */
   uint64_t due_ms;                 /* No cut is planned before this time. */
   size_t step_bytes;               /* The most that one cut drops while the disk is short of room; else 0. */
   struct holt_journal_page *ahead; /* See holt__read_ahead. */

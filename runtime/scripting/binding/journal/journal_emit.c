@@ -10,6 +10,7 @@
  * - The journal is closed meanwhile: nil, closed, with the same two once it is durable here.
  * - Time-out or close before it is durable: err.may_have_run without err.hash, since a crash may lose it.
  * - The task is canceled: nobody waits any more; the entry is written all the same. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -99,9 +100,19 @@ static int fail_late(lua_State *L, const struct holt_journal_emit *told, bool is
     return fail_taken(L, &err, told, is_durable);
   }
   holt_err_set(&err, HOLT_ETIMEOUT,
-               "emit: on the disk here, but at %u of the %u other holders that were asked for", told->have,
-               told->holders);
+               "emit: on the disk here, but at %u of the %u other holders that were asked for%s", told->have,
+               told->holders, why);
   return fail_taken(L, &err, told, is_durable);
+}
+
+/* Write what `fail_late` adds to its message, if anything. */
+static void explain_wait(const struct holt_journal *journal, const struct holt_journal_emit *told,
+                         char why[256]) {
+  const char *uncounted = holt_journal_uncounted_holder(journal);
+  if (told->needs_majority)
+    holt_journal_majority_problem(journal, why);
+  else if (uncounted != NULL)
+    snprintf(why, 256, "; '%s' does not count, because it has no data directory", uncounted);
 }
 
 static int fail_shut(lua_State *L, const struct holt_journal_emit *told, bool is_durable) {
@@ -142,9 +153,8 @@ static int emit_finish(lua_State *L, struct holt_wait *wait) {
   char hash[HOLT__HEX];
   holt__write_hex(hash, emit->hash);
   char why[256] = "";
-  bool is_explained = code == HOLT_ETIMEOUT && told.needs_majority;
-  if (is_explained && emit->journal->journal != NULL)
-    holt_journal_majority_problem(emit->journal->journal, why);
+  if (code == HOLT_ETIMEOUT && emit->journal->journal != NULL)
+    explain_wait(emit->journal->journal, &told, why);
   const char *denial = emit->journal->journal != NULL ? holt_journal_denial(emit->journal->journal) : NULL;
   char hint[HOLT_JOURNAL_HINT_BYTES];
   find_hint(emit->journal, code, hint);

@@ -30,6 +30,28 @@ static int l_journal_set_cursor(lua_State *L) {
   return 1;
 }
 
+/* journal_use_cursor(box, name, position). It does nothing if the journal is closed. */
+static int l_journal_use_cursor(lua_State *L) {
+  struct lua_journal *journal = holt__check_journal(L, 1);
+  const char *name = luaL_checkstring(L, 2);
+  uint64_t position = (uint64_t)luaL_checkinteger(L, 3);
+  if (journal->journal != NULL) holt_journal_use_cursor(journal->journal, name, position);
+  return 0;
+}
+
+/* journal_move_group(box, id, position | nil). With nil the group leaves. It does nothing if the journal is
+ * closed. */
+static int l_journal_move_group(lua_State *L) {
+  struct lua_journal *journal = holt__check_journal(L, 1);
+  const char *id = luaL_checkstring(L, 2);
+  if (journal->journal == NULL) return 0;
+  if (lua_isnoneornil(L, 3))
+    holt_journal_leave_group(journal->journal, id);
+  else
+    holt_journal_move_group(journal->journal, id, (uint64_t)luaL_checkinteger(L, 3));
+  return 0;
+}
+
 /* journal_note(box, key) -> text | nil */
 static int l_journal_note(lua_State *L) {
   struct lua_journal *journal = holt__open_journal(L);
@@ -308,6 +330,8 @@ static int l_journal_compact(lua_State *L) {
 
 const luaL_Reg holt__journal_looking[] = {{"journal_cursor", l_journal_cursor},
                                           {"journal_set_cursor", l_journal_set_cursor},
+                                          {"journal_use_cursor", l_journal_use_cursor},
+                                          {"journal_move_group", l_journal_move_group},
                                           {"journal_note", l_journal_note},
                                           {"journal_set_note", l_journal_set_note},
                                           {"journal_status", l_journal_status},

@@ -1,4 +1,4 @@
---- The file of `holt backup --journals`: a magic text, then frames.
+--- The file of a backup with journals: a magic text, then frames.
 --
 -- A frame is a byte for its kind, its content behind a length (u32), and the SHA-256 of all kinds, lengths and contents so far. The kinds
 -- come in this order: `H`, the description in MessagePack; any number of `O`, the bytes of a backup of the shared objects; any number of
@@ -23,6 +23,7 @@ local DIGEST_BYTES = 32
 ---@field node string
 ---@field time integer
 ---@field has_objects boolean
+---@field is_unasked? boolean No flag asked for the journals, so a restore does not replace those of a directory.
 ---@field journals? string[] Nil if the node had no store of journals.
 ---@field behind? string[] The journals that lack entries which a group has handled.
 ---@field closed? string[] The journals of groups that the node had not opened.
