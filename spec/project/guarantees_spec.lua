@@ -29,7 +29,7 @@ local function are_promises(folder, words)
 end
 
 -- The functions with which spec files declare a case.
-local DECLARES_CASE = { it = true, sim = true, scenario = true, story = true, fleet = true, chain = true }
+local DECLARES_CASE = { it = true, sim = true, scenario = true, story = true, fleet = true, chain = true, previous = true }
 
 local function case_names(path)
   local source, names = read(path), {}

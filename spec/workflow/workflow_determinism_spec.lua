@@ -28,16 +28,34 @@ local function run(node, id)
   return node:eval((RUN:gsub("%.%.%.", ("%q"):format(id))))
 end
 
--- The lines of the script that the log warns of.
-local function warned_lines(node)
-  node:eval("holt.log.warn('the end')")
-  node:wait_output("the end")
-  local lines = {}
-  for line, what in node:output():gmatch("flow%.lua:(%d+): workflow 'flow' %a+ a (%a+)") do
-    lines[#lines + 1] = line .. " " .. what
-  end
-  return lines
+local function stuck(node, id)
+  node:wait_for(("flow:get(%q).state == 'stuck'"):format(id))
+  return node:eval(("flow:get(%q)"):format(id))
 end
+
+-- `reads` has a function for each line from the second on.
+local READS = [[local map, counter = node:map("m"), node:counter("c") local reads = {
+  function() time() end,
+  function() os.date("%Y") end,
+  function() os.clock() end,
+  function() holt.now() end,
+  function() holt.time.format() end,
+  function() node:time() end,
+  function() math.random(6) end,
+  function() holt.uuid.v4() end,
+  function() holt.crypto.random(1) end,
+  function() map:get("key") end,
+  function() counter:get() end,
+  function() for _ in pairs { [{}] = 1, [{}] = 2 } do end end,
+  function() repeat until pcall(time) end,
+  function() coroutine.resume(coroutine.create(function() time() end)) end,
+}
+flow = node:workflow("flow", { attempts = 1 }, function(w, line)
+  w:undo("refund", function() print "refunded" end)
+  w:step("charge", function() end)
+  READ
+  return w:step("ship", function() return "shipped" end)
+end)]]
 
 describe("the function of a workflow", function()
   it("goes over tables in sorted order, also through local variables and coroutines, and while it removes keys", function()
@@ -50,28 +68,65 @@ describe("the function of a workflow", function()
     end)
   end)
 
-  it("gets one warning for each line that could differ in a replay", function()
-    local node = start([[local map, counter = node:map("m"), node:counter("c") flow = node:workflow("flow", function()
-      time()
-      os.date("%Y")
-      os.clock()
-      holt.now()
-      holt.time.format()
-      node:time()
-      math.random(6)
-      holt.uuid.v4()
-      holt.crypto.random(1)
-      map:get("key")
-      counter:get()
-      for _ in pairs { [{}] = 1, [{}] = 2 } do end
-    end)]])
-    run(node, "first")
-    run(node, "second")
+  it("is stuck at each line that could differ in a replay, without an undo, and goes on by itself when that is in a step", function()
+    local node, found = start((READS:gsub("READ", "reads[line - 1]()"))), {}
+    node:eval("for line = 2, 15 do assert(flow:start(tostring(line), line)) end")
+    for line = 2, 15 do
+      local info = stuck(node, tostring(line))
+      found[#found + 1] = table.concat({ info.error:match("flow%.lua:(%d+): the code %a+ a (%a+).* w:step") }, " ")
+      assert.equal(1, #info.steps)
+    end
     assert.same({ "2 clock", "3 clock", "4 clock", "5 clock", "6 clock", "7 clock", "8 random", "9 random", "10 random", "11 shared",
-      "12 shared", "13 loop" }, warned_lines(node))
+      "12 shared", "13 loop", "14 clock", "15 clock" }, found)
+    test.write("flow.lua", PRELUDE .. READS:gsub("READ", "w:step('read', reads[line - 1])"))
+    assert.equal(0, node:holt("reload"):wait())
+    node:wait_for("flow:counts().stuck + flow:counts().running == 0 and flow:get('15').result == 'shipped'")
+    assert.not_matches("refunded", node:output())
   end)
 
-  it("gets no warning for steps, the log, new handles and given times", function()
+  it("waits for any mended code if it reads before its first step, and fails the check until then", function()
+    local code = "flow = node:workflow('flow', function(w) local now = %s return now > 0 end)"
+    local node = start(code:format("time()"))
+    node:eval("assert(flow:start 'r')")
+    stuck(node, "r")
+    local check = node:holt("workflow", "check", test.write("next.lua", PRELUDE .. code:format("time()")))
+    assert.equal(1, check:wait())
+    assert.matches("next.lua:1: run 'r' of workflow 'flow' would be stuck: the code reads a clock", check:output(), 1, true)
+    test.write("flow.lua", PRELUDE .. code:format("w:step('now', function() return time() end)"))
+    assert.equal(0, node:holt("reload"):wait())
+    node:wait_for("flow:get('r').result == true")
+  end)
+
+  it("is refused by a reload if an open run would come to a read", function()
+    local code = "flow = node:workflow('flow', function(w) %s w:wait 'go' end)"
+    local node = start(code:format(""))
+    node:eval("assert(flow:start 'r')")
+    node:wait_for("flow:get('r').state == 'waiting'")
+    test.write("flow.lua", PRELUDE .. code:format("time()"))
+    local reload = node:holt("reload")
+    assert.equal(1, reload:wait())
+    assert.matches("use what the step returns. holt reload --force", reload:output(), 1, true)
+  end)
+
+  it("is not stuck for a finalizer that runs in the middle of it", function()
+    local node = start([[flow = node:workflow("flow", function()
+      local has_run = false
+      setmetatable({}, { __gc = function() has_run = time() > 0 end })
+      collectgarbage()
+      return has_run
+    end)]])
+    assert.is_true(run(node, "r"))
+  end)
+
+  it("is stuck in a simulation too, which reports that as an error", function()
+    flows.at_member("flow = node:workflow('flow', function() math.random() end)", function(s, at)
+      test.expect_error("is not repeatable")
+      s:eval(at, "assert(flow:start 'r')")
+      assert.matches("draws a random number", flows.await(s, at, "r", "stuck").error)
+    end)
+  end)
+
+  it("may use steps, the log, new handles and given times", function()
     local node = start([[node:workflow("part", function() end) flow = node:workflow("flow", function(w)
       local now = w:step("now", function() return os.time(), math.random(), node:map("m"):get("key") end)
       holt.log.warn(os.date("%Y", now), os.time { year = 2030, month = 1, day = 1 })
@@ -79,9 +134,9 @@ describe("the function of a workflow", function()
       w:put("job", node:queue("q", { attempts = 2 }), { node:map("other").name, node:counter("c").name }, { delay = 1 })
       w:join(w:start("part", node:workflow("part")))
       w:sleep("rest", 0)
+      return "done"
     end)]])
-    run(node, "r")
-    assert.same({}, warned_lines(node))
+    assert.equal("done", run(node, "r"))
   end)
 end)
 

@@ -170,10 +170,11 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
             return ids
           end)
         end
-        assert.same({ { "failed" }, { "waiting" }, { "canceled" }, { "waiting" }, {} },
+        flows.await(s, at, "lost", "stuck")
+        s:run(5) -- The search after the removal gives the run a dead letter, which lists it.
+        assert.same({ { "failed" }, { "waiting" }, { "canceled" }, { "lost", "waiting" }, {} },
           { listed("failed"), listed("waiting"), listed("canceled"), listed(), listed("running") })
         assert.equal(300, #listed("done"))
-        flows.await(s, at, "lost", "stuck")
         assert.same({ 1, true, true }, { s:eval(at, "flow:retry('lost'), flow:signal('lost', 'go'), (flow:result('lost', { wait = 9 }))") })
       end)
     end)
@@ -199,13 +200,14 @@ end)
 
 describe("a simulated run that is not repeatable fails at the first seed", function()
   for what, case in pairs({
-    ["chance outside a step"] = { "local token = holt.uuid.v4() w:step('use', function() return token end)", "the variable 'token'" },
-    ["the clock outside a step"] = { "local at = os.time() w:step('use', function() return at end)", "the variable 'at'" },
-    ["the clock before a wait"] = { "local at = os.time() w:sleep('s', 1) return os.time() - at", "the variable 'at'" },
+    ["chance outside a step"] = { "local token = holt.uuid.v4() w:step('use', function() return token end)", "draws a random number" },
+    ["the clock outside a step"] = { "local at = os.time() w:step('use', function() return at end)", "reads a clock" },
+    ["the clock as its result"] = { "w:sleep('s', 1) return os.time()", "its result differs" },
     ["a variable that outlives a wait"] = { "local x w:step('a', function() x = 1 end) w:sleep('s', 1) return x", "the variable 'x'" },
     ["a step that sets a variable"] = { "local x w:step('a', function() x = 1 end) w:step('b', function() return x end)", "variable 'x'" },
     ["a step that changes the input"] = { "w:step('a', function() input.x = 1 end) return input", "its result differs" },
-    ["a branch on shared state"] = { "if not m:get('x') then w:step('a', function() m:set('x', 1) end) end w:sleep('b', 1)",
+    ["a shared object outside a step"] = { "if m:get('x') then w:sleep('s', 1) end", "uses a shared object" },
+    ["a branch on a global"] = { "if not x then w:step('a', function() x = 1 end) end w:sleep('b', 1)",
       "reaches sleep 'b' before the recorded step 'a'" },
   }) do
     it("with " .. what, function()

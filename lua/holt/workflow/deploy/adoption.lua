@@ -28,6 +28,7 @@ local M = {}
 
 local DELAY_MIN, DELAY_MAX = 0.05, 30 -- seconds
 local FORGET_AFTER = 600 -- seconds without a fitting letter
+local IS_MISFIT = { misfit = true, passes = true, impure = true } -- by verdict
 
 ---A list from which items leave in the order in which they came.
 ---@alias holt.workflow.Fifo { first: integer, last: integer, [integer]: any }
@@ -208,7 +209,7 @@ function Adoption:examine(job)
     return
   end
   local verdict = audit.judge(self.workflow, run, job)
-  local has_stale_reason = (verdict == "misfit" or verdict == "passes") and fit.awaited(job.error) == "version"
+  local has_stale_reason = IS_MISFIT[verdict] and fit.awaited(job.error) == "version"
   if verdict == "fits" or has_stale_reason then
     self:add(job)
   elseif verdict == "raises" then

@@ -22,10 +22,11 @@ local SAMPLE, SAMPLE_SECONDS = 1000, 3
 local TOP_LEVEL_SECONDS = 5 -- The check of a start waits this long for a top level that does not return.
 local READY_WAIT, READY_PAUSE = 3600, 0.2 -- seconds
 local ERROR_BYTES = 220 -- enough for the name of a step
-local FINDINGS = { "misfit", "passed", "newer", "partial" }
-local LOG_LEVELS = { misfit = "warn", passed = "warn", newer = "info", partial = "info" }
+local FINDINGS = { "misfit", "impure", "passed", "newer", "partial" }
+local LOG_LEVELS = { misfit = "warn", impure = "warn", passed = "warn", newer = "info", partial = "info" }
 local EXPORT_BYTES = 256 << 10
 local REMEDY = ". Keep the old steps for such runs, with `if w:began(NAME)`, or with `if w.version <= %d` and a higher option 'version'"
+local NEW_RUNS = "%s: new runs of workflow '%s' would be stuck: %s"
 local PASSING_REMEDY = ". Keep the old path for such runs with `if w:began(%q)`"
 
 ---Set by `holt workflow check`: it gets each workflow that has a function.
@@ -36,6 +37,7 @@ M.on_declared = nil
 ---| "fits"
 ---| "misfit" The code passes over a record.
 ---| "passes" The code passes over an attempted step, and may not.
+---| "impure" The code reads a clock, chance or a shared object outside a step.
 ---| "raises" The code raises an error before it has reached all records.
 ---| "newer" The run has a higher version.
 
@@ -45,10 +47,11 @@ M.on_declared = nil
 ---@return holt.workflow.Verdict verdict
 ---@return string? problem
 ---@return string? warning The code passes over an attempted step.
+---@return string? new_runs_error This run began under an older release and fits, but a new one would be stuck on its path.
 function M.judge(workflow, run, job)
   run.workflow = workflow
   recall.foresee(run, job)
-  local has_begun = run.head.attempted or run.head.lost
+  local has_begun = run.head.attempted or run.head.lost or fit.awaited(job.error) == "code"
   if (run.version or 0) > workflow.version then
     local text = "workflow '%s': run '%s' has version %d; this code, with version %d, leaves such runs to newer code"
     return "newer", text:format(workflow.name, run.id, run.version, workflow.version)
@@ -59,17 +62,19 @@ function M.judge(workflow, run, job)
   local replay, call = recall.replay(run)
   local text = "%s: run '%s' of workflow '%s' would be stuck: %s"
   local note = call.kind ~= "raised" and passing.step(replay)
+  local tolerated = replay.tolerated
+  local new_runs_error = tolerated and NEW_RUNS:format(tolerated.line, workflow.name, tolerated.error)
   if call.passed then
     return "passes", text:format(replay:line(), run.id, workflow.name, call.error) .. PASSING_REMEDY:format(call.passed)
   elseif call.is_misfit then
-    return "misfit", text:format(replay:line(), run.id, workflow.name, call.error)
+    return replay.impurity and "impure" or "misfit", text:format(replay:line(), run.id, workflow.name, call.error)
   elseif call.early_error then
     return "raises", text:format(replay:line(), run.id, workflow.name, call.early_error)
   elseif note and call.kind ~= "stuck" then
     local words = replays.passing_words(call, note) .. PASSING_REMEDY:format(note.undo or note.name)
-    return "fits", nil, ("%s: run '%s' of workflow '%s': %s"):format(replay:line(), run.id, workflow.name, words)
+    return "fits", nil, ("%s: run '%s' of workflow '%s': %s"):format(replay:line(), run.id, workflow.name, words), new_runs_error
   end
-  return "fits"
+  return "fits", nil, nil, new_runs_error
 end
 
 --- Reading runs -------------------------------------------------------------------------------------------------------
@@ -160,6 +165,7 @@ end
 
 ---@class holt.workflow.Findings
 ---@field misfit? string The first run that would be stuck.
+---@field impure? string Why new runs would be stuck, although the open ones go on.
 ---@field newer? string A run of a higher version.
 ---@field passed? string The first run whose attempted step the code passes over.
 ---@field partial? string Says that not all runs were replayed.
@@ -186,12 +192,14 @@ local function replay_sample(workflow, sample, is_reload)
     local run = must(store.load(workflow.store, job.id))
     if run and (is_reload or not may_kill(job, run)) then
       run.stops_at_last_record = may_kill(job, run) and not attempted.knows_next(run)
-      local verdict, problem, warning = M.judge(workflow, run, job)
+      local verdict, problem, warning, new_runs_error = M.judge(workflow, run, job)
       found.passed = found.passed or warning
+      found.impure = found.impure or new_runs_error
       if verdict == "newer" then
         found.newer = problem
       elseif problem then
-        local remedy = verdict == "passes" and "" or REMEDY:format(run.version)
+        local has_remedy = verdict == "passes" or verdict == "impure"
+        local remedy = has_remedy and "" or REMEDY:format(run.version)
         misfits, found.misfit = misfits + 1, found.misfit or problem .. remedy
       end
     end

@@ -248,7 +248,7 @@ function M.new_record(run, call)
   local record
   if run.count == 0 then -- The constructor makes room for all fields of a step.
     record = { kind = call.kind, place = 1, began = now, signals = call.signals, undo = call.undo, version = run.version,
-      keep = run.workflow.keep, is_sorted = true, by = nil }
+      keep = run.workflow.keep, is_sorted = true, is_pure = true }
   else
     record = { kind = call.kind, place = run.count + 1, began = now, signals = call.signals, undo = call.undo }
   end

@@ -90,6 +90,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field keep? number
 ---@field trace? string The run's context, if its worker has given it one, or if a sampled run waits for this branch.
 ---@field is_sorted? boolean Its worker sorts the keys of tables. If the first record says so, the others need not.
+---@field is_pure? boolean Of the first record: its worker refuses reads outside steps, so no record depends on one.
 ---@field is_at? boolean `due` was given as a time of day.
 ---@field input? string Of an item of `w:each`.
 ---@field is_awaited? boolean The end of this child or job wakes the run.
@@ -128,6 +129,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field has_branches? boolean
 ---@field bytes integer
 ---@field is_sorted? boolean As its first record.
+---@field is_pure? boolean As its first record.
 ---@field version? integer
 ---@field keep? number
 
@@ -302,6 +304,7 @@ function M.note(run, name, record)
   run.records[name], run.version, run.keep = record, run.version or record.version, run.keep or record.keep
   if record.place == 1 then
     run.is_sorted = record.is_sorted
+    run.is_pure = record.is_pure
   end
 end
 

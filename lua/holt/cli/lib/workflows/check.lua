@@ -21,7 +21,7 @@ local verb = {
   name = "workflow check",
   usage = "holt workflow check SCRIPT [options] [-- arguments of the script]",
   summary = "Check that a script can replay all open runs. The check executes no steps, takes no work, and writes nothing to the cluster. "
-    .. "Exits with 1 if any run has a replay mismatch.",
+    .. "Exits with 1 if any run has a replay mismatch, or if a replay reads a clock, chance or a shared object outside a step.",
   examples = {
     { "holt workflow check booking.lua --node n1", "check the script before you deploy it" },
     { "holt workflow check booking.lua --connect 10.0.0.1:7001 --keys ci.keys",
@@ -78,13 +78,16 @@ end
 
 ---@param read holt.AuditReader
 ---@param workflow holt.workflow.Handle
----@return { workflow: string, checked: integer, misfits: table[], warnings?: table[] }
+---@return { workflow: string, checked: integer, misfits: table[], warnings?: table[], new_runs_error?: string }
 local function check(read, workflow)
   local report = { workflow = workflow.name, checked = 0, misfits = json.array({}), warnings = {} }
   each_run(read, workflow.name, function(run, job)
     run.store = workflow.store
     report.checked = report.checked + 1
-    local _, problem, warning = audit.judge(workflow, run, job)
+    local _, problem, warning, new_runs_error = audit.judge(workflow, run, job)
+    if new_runs_error then
+      report.new_runs_error = show.utf8(new_runs_error)
+    end
     if problem then
       table.insert(report.misfits, { id = show.utf8(run.id), error = show.utf8(problem) })
     elseif warning then
@@ -103,6 +106,9 @@ local function print_report(report)
   end
   for i = 1, math.min(#(report.warnings or {}), SHOWN_MAX) do
     term.print("warning: " .. report.warnings[i].warning)
+  end
+  if report.new_runs_error then
+    term.print(report.new_runs_error)
   end
   local more = count > SHOWN_MAX and "; --json prints all runs with a replay mismatch" or ""
   if report.warnings then
@@ -148,7 +154,7 @@ function verb.run(values, arguments, rest)
     else
       print_report(report)
     end
-    if report.misfits[1] then
+    if report.misfits[1] or report.new_runs_error then
       exit = 1
     end
   end

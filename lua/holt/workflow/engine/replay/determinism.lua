@@ -1,5 +1,6 @@
 --- Makes a replay the same in every process. Lua orders the keys of a table by a hash that differs between processes, so in a
--- workflow's function `pairs` and `next` go in sorted order. What cannot be made the same, such as a clock, gets a warning.
+-- workflow's function `pairs` and `next` go in sorted order. What cannot be made the same, such as a clock, is an *impurity*:
+-- the run waits for mended code. A run that an older release has begun only gets a warning, since its records may depend on the read.
 -- runtime/scripting/binding/script/determinism.c calls the hooks.
 -- @module holt.workflow.engine.replay.determinism
 local core = require("holt.core")
@@ -11,8 +12,10 @@ local M = {}
 
 local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 local RANKS = { number = 1, string = 2, boolean = 3 }
-local SOURCES = { clock = "reads a clock", chance = "draws a random number", object = "reads a shared object" }
-local UNSORTABLE = "has a loop over keys that are tables or functions, whose order differs between replays; use a list, or names as keys"
+local SOURCES = { clock = "reads a clock", chance = "draws a random number", object = "uses a shared object" }
+local UNSORTABLE = "has a loop over keys that are tables or functions, whose order differs between replays; use a list or names as keys, "
+  .. "or move the loop into w:step"
+local OLDER_RUN = "workflow '%s' %s. Runs that an older release has begun go on, but a new run that comes here gets stuck"
 
 -- What these modules read does not reach the script: they write the log, count, open handles, or are the calls of `w`.
 local HARMLESS = { "log", "metric", "node/layers", "objects/init", "workflow/engine/calls", "workflow/init" }
@@ -21,10 +24,43 @@ local hooks = { own_source = OWN }
 local current ---@type holt.workflow.Replay Nil in an undo, which only sorts its keys.
 local walks = setmetatable({}, { __mode = "k" }) ---@type table<table, table> By table: the key that follows each key.
 
+---@class holt.workflow.Impurity
+---@field line string "file:line"
+---@field error string
+
+---Whether a release before 0.10 has written the run's first record.
+---@param run holt.workflow.Run
+---@return boolean
+function M.is_older(run)
+  return run.count > 0 and not run.is_pure
+end
+
+---Whether a new run may take another path than this replay has taken so far.
+---@param replay holt.workflow.Replay
+---@return boolean
+local function is_guarded(replay)
+  local run = replay.run
+  if replay.has_read_version and run.version < assert(run.workflow).version then
+    return true
+  end
+  return replay.guards ~= nil
+end
+
+---The function does what could differ in its next replay. `Replay:next` makes the run stuck, also if the function catches the error.
+---Only the first impurity raises, so that a loop around a `pcall` comes to an end.
 ---@param text string
----@param place string
-local function warn(text, place)
-  options.warn(("workflow '%s' %s"):format(current.run.store.name, text), place)
+---@param line string
+local function refuse(text, line)
+  local impurity = { line = line, error = "the code " .. text }
+  if M.is_older(current.run) then
+    options.warn(OLDER_RUN:format(current.run.store.name, text), line)
+    if not is_guarded(current) then
+      current.tolerated = current.tolerated or impurity
+    end
+  elseif not current.impurity then
+    current.impurity = impurity
+    error(("%s: %s"):format(line, impurity.error), 0)
+  end
 end
 
 --- The order of keys --------------------------------------------------------------------------------------------------
@@ -54,7 +90,7 @@ local function sorted_keys(t, removed)
   end
   table.sort(keys, is_before)
   if objects[2] and current then
-    warn(UNSORTABLE, current:line())
+    refuse(UNSORTABLE, current:line())
   end
   return table.move(objects, 1, #objects, #keys + 1, keys)
 end
@@ -104,7 +140,7 @@ function hooks.pairs(t)
   return iterate, t, nil
 end
 
----`next(t)` often only asks whether a table is empty, so this neither sorts nor warns.
+---`next(t)` often only asks whether a table is empty, so this neither sorts nor refuses.
 ---@param t table
 ---@return any key
 local function least_key(t)
@@ -157,6 +193,9 @@ end
 
 ---@param source "clock"|"chance"|"object"
 function hooks.read(source)
+  if collectgarbage("isrunning") == nil then -- Lua is calling a finalizer, which has only interrupted the function.
+    return
+  end
   local text = SOURCES[source] .. " outside a step, so a replay may see another value; do that in w:step, and use what the step returns"
   for level = 2, math.maxinteger do
     local frame = debug.getinfo(level, "Sl")
@@ -167,7 +206,7 @@ function hooks.read(source)
         return
       end
     elseif frame.what ~= "C" then
-      return warn(text, ("%s:%d"):format(frame.short_src, frame.currentline))
+      return refuse(text, ("%s:%d"):format(frame.short_src, frame.currentline))
     end
   end
 end

@@ -38,7 +38,7 @@ local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 ---@field state? "done"|"failed"|"canceled"
 ---@field value? string
 ---@field error? any
----@field is_misfit? boolean The code does not fit the records.
+---@field is_misfit? boolean The code does not fit the records, or has an impurity.
 ---@field passed? string Of a misfit: the attempted step that the code passes over.
 ---@field raised? holt.Error With the state `canceled`: the error of the script that has ended the function.
 ---@field early_error? string With `raised`: names a record that the code has not reached.
@@ -58,7 +58,9 @@ local OWN = debug.getinfo(1, "S").source:match("^(.*)workflow")
 ---@field unrecorded? string[] The names for which `w:has` has said false after the last record.
 ---@field assumed? string A call that counts as begun.
 ---@field assumed_record? string A call for which `w:has` says true.
----@field has_read_version? boolean The code has read `w.version`. This is watched only in a run that has lost a lease.
+---@field has_read_version? boolean The code has read `w.version`. This is watched only in an older run, or after a lost lease.
+---@field impurity? holt.workflow.Impurity It ends the replay.
+---@field tolerated? holt.workflow.Impurity The first one of an older run that no guard keeps from new runs.
 ---@field is_canceled? boolean
 ---@field ending holt.workflow.Call|false
 local Replay = {}
@@ -126,6 +128,9 @@ options.count_arguments(Run, "w")
 ---"file:line" of the place that the function has reached.
 ---@return string
 function Replay:line()
+  if self.impurity then -- The function may have caught the error, and gone on.
+    return self.impurity.line
+  end
   for level = 0, math.maxinteger do
     local frame = debug.getinfo(self.thread, level, "Sl")
     if not frame then
@@ -298,7 +303,9 @@ function Replay:next()
   local call = self.ending
   if not call then
     local ok, value, why = determinism.resume(self)
-    if coroutine.status(self.thread) == "dead" or self.is_canceled then
+    if self.impurity then
+      self.ending = { kind = "stuck", is_misfit = true, error = self.impurity.error }
+    elseif coroutine.status(self.thread) == "dead" or self.is_canceled then
       self.ending = ending_of(self, ok, value, why)
     elseif type(value) ~= "table" or not value.kind then
       self.ending = { kind = "raised", error = errors.new("script_error", self:line() .. ": the function of a workflow cannot yield") }
@@ -341,7 +348,7 @@ function M.new(f, run)
   local self = setmetatable({ f = f, run = run, used = core.new_table(0, store.FEW_STEPS), unvisited = run.count, undone = 0, undos = {},
     branches = {}, is_canceled = false, ending = false }, Replay)
   local w = setmetatable({ id = run.id, version = run.version, tenant = run.tenant, replay = self }, Run)
-  if run.head.lost then
+  if run.head.lost or determinism.is_older(run) then
     setmetatable(w, WATCHED).version = nil
   end
   self.thread = coroutine.create(function()

@@ -1,5 +1,6 @@
 --- At each step of a simulated run, a second replay finds out whether the function is deterministic.
 -- @module holt.workflow.engine.replay.rehearsal
+local core = require("holt.core")
 local defer = require("holt.util.defer")
 local replays = require("holt.workflow.engine.replay")
 local tables = require("holt.util.tables")
@@ -7,6 +8,8 @@ local tables = require("holt.util.tables")
 local M = {}
 
 local IS_SCALAR = { string = true, number = true, boolean = true }
+local NOT_REPEATABLE = "%s: workflow '%s' is not repeatable: in a replay of run '%s' %s"
+local ADVICE = ". Read clocks, random numbers and shared objects inside steps, and use only what steps return"
 local LATER = 400 * 86400 + 3723 -- seconds by which the clock of a simulated replay is ahead
 
 local is_alike ---@type fun(a: any, b: any, seen: table): boolean
@@ -59,6 +62,9 @@ end
 ---@param live holt.workflow.Replay
 ---@param call holt.workflow.Call
 function M.check_repeatable(live, call)
+  if live.impurity then -- The error of a task fails the simulation, and the run gets stuck as it does on a real node.
+    core.go(error, NOT_REPEATABLE:format(live:line(), live.run.store.name, live.run.id, call.error), 0)
+  end
   if call.kind == "stuck" or call.kind == "raised" then
     return
   end
@@ -79,8 +85,7 @@ function M.check_repeatable(live, call)
     problem = call.kind == "end" and "its result differs" or ("%s gets another input"):format(replays.words(call))
   end
   if problem then
-    error(("%s: workflow '%s' is not repeatable: in a replay of run '%s' %s. Read clocks, random numbers and shared objects inside steps, "
-      .. "and use only what steps return"):format(live:line(), live.run.store.name, live.run.id, problem), 0)
+    error(NOT_REPEATABLE:format(live:line(), live.run.store.name, live.run.id, problem .. ADVICE), 0)
   end
 end
 

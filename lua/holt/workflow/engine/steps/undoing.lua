@@ -161,6 +161,7 @@ function M.stick(run, undo, why)
         local moved = tables.merged(record, { place = record.place - removed })
         if moved.place == 1 then -- The first record has these facts for the whole run.
           moved.version, moved.keep, moved.is_sorted = run.version, run.keep, run.is_sorted
+          moved.is_pure = run.is_pure
         end
         t:set(run.store.runs, run.key .. name, moved)
       end
