@@ -3,6 +3,7 @@
 local formats = require("spec.helper.formats")
 local holt = require("holt")
 local postgres = require("spec.helper.postgres")
+local states = require("holt.outbox.state")
 local test = require("holt.test")
 
 local ROUND_3 = "select holt.put('mail', '3', delay => '600 months'), holt.signal('tab', 't', 'paid', '3'), holt.start('tab', 'late')"
@@ -54,10 +55,12 @@ formats.each("outbox", "the outbox of release %s", function(stored)
     assert.same({ 0 }, signals(node, "late"))
   end)
 
-  it("gives a new cluster all rows, with their times", function()
+  it("gives a new cluster all rows, with their times, when an operator asks for that", function()
     local db <close> = holt.postgres(server.url)
     local node <close> = stored:member("keeper", { data = test.folder() .. "/empty" })
     local _ <close> = node:outbox(db, OPTIONS)
+    test.wait_until("the relay has stopped", function() return states.read(node, "main").is_stopped end)
+    states.resume(node, "main", true)
     check(node, { stored_span, stored_span })
   end)
 

@@ -71,12 +71,19 @@ texts.release = {
 }
 
 texts.resume = {
-  summary = "Resume a relay that stopped because rows are missing from its database. Exits with 1 if the relay has not stopped for that "
-    .. "reason.",
-  examples = { { "holt outbox resume --node n1", "resume after the database was restored to an earlier point in time" } },
+  summary = "Resume a relay that stopped because rows are missing from its database, or because a former cluster has relayed its rows. "
+    .. "Exits with 1 if the relay has not stopped for such a reason.",
+  examples = {
+    { "holt outbox resume --node n1", "resume after the database was restored, or go on after the rows of a former cluster" },
+    { "holt outbox resume --again --node n1", "in a new cluster, repeat all jobs, runs and signals that the table keeps" },
+  },
+  flags = { { "again", help = "in a new cluster, relay the rows of the former one again" } },
   show = function(answer)
     if not answer.was_stopped then
-      term.stop(1, "nothing to resume: this command is only for a relay that has stopped because rows are missing; see: holt outbox list")
+      term.stop(1, "nothing to resume: the relay has not stopped for missing rows, or for those of a former cluster; see: holt outbox list")
+    elseif answer.given_up then
+      term.say("the relay goes on after the rows of the former cluster. Their unfinished jobs and runs are given up, and %d waiting, "
+        .. "failed or blocked row(s)", answer.given_up)
     end
   end,
 }

@@ -74,7 +74,6 @@ local OF_SIZE = lists.set({ "timeout", "too_large", "unknown" }) -- A smaller ba
 ---@field _read? holt.outbox.Read
 ---@field _db_clock? holt.outbox.DbClock
 ---@field _db_error? holt.Error The last error of a statement of the relay.
----@field _has_counted? boolean It has looked for the rows of an earlier cluster.
 ---@field marks_changed holt.WaitQueue Woken when the hold of the workflows may have changed.
 ---@field pauses holt.Backoff
 ---@field tasks holt.Task[]

@@ -19,6 +19,7 @@ local core = require("holt.core")
 local db_clock = require("holt.outbox.db_clock")
 local defer = require("holt.util.defer")
 local effects = require("holt.outbox.effects")
+local errors = require("holt.errors")
 local hold = require("holt.workflow.store.outbox_hold")
 local json = require("holt.json")
 local lanes = require("holt.outbox.lanes")
@@ -49,8 +50,9 @@ local DELAYED = "%d signal(s) were relayed up to %.0f s after they were written.
   .. "of rows %d to %d, such as %s"
 local FORGOTTEN_TIMEOUTS = "the cluster seems to have been restored, and waits may have timed out since its backup. %s can now take a "
   .. "signal that would have been too late, so check those runs. A restart of all members can look like a restore"
-local OLD_ROWS = "this cluster has relayed no row yet, and is about to relay the %d old row(s) of the table. If another cluster has "
-  .. "relayed them, their jobs, runs and signals are repeated"
+local FORMER_ROWS = "it has stopped, because the table has %d row(s) that another cluster has relayed, or an outbox of another name. If "
+  .. "the data directory is wrong or missing, start with the right one. Otherwise `holt outbox resume %s` goes on after those rows, and "
+  .. "gives up their unfinished jobs and runs, and %d waiting, failed or blocked row(s). With --again it relays all of them again"
 
 ---@class holt.outbox.Relay
 ---@field outbox holt.outbox.Handle
@@ -136,19 +138,35 @@ function Relay:next_batch()
   return result
 end
 
+---The last answer that a relay has noted in the database, if the cluster's time has reached it.
+---@return holt.outbox.Read|nil
+function Relay:last_answer()
+  local answered = must(self.db:query(sql.ANSWERED))[1]
+  self.answered_at = answered.at
+  if not answered.at or answered.at > clock.now(self.node) then -- The schema is that of release 0.5, or the clocks were set back since.
+    return nil
+  end
+  return answered
+end
+
 ---Accept the database as it is. Rows that it numbers again are relayed again, with their former keys.
 function Relay:resume()
   local found = must(self.db:query(sql.NUMBER, -1, 0, clock.now(self.node), nil, false))[1]
   local position = math.min(self.state.position, found.last)
+  local read ---@type holt.outbox.Read|nil
+  if states.is_new(self.state) and self.state.may_resume ~= "again" then
+    position = found.last
+    read = self:last_answer() -- Otherwise that answer would look like the sign of a restore.
+  end
   for _, aside in ipairs(states.asides(self.node, self.name)) do
     if aside.number > position then
       must(self.map:remove(states.aside_key(self.name, aside.number), { with_old = false }))
     end
   end
   self:update({ position = position, skipped = found.trimmed, last_number = false, last_id = false, may_resume = false,
-    is_stopped = false, read = false, restore = false, resumed_at = clock.now(self.node),
+    is_stopped = false, is_new = false, former_asides = false, read = read or false, restore = false, resumed_at = clock.now(self.node),
     started = lists.filter(self.state.started or {}, function(number) return number <= position end) })
-  self.outbox.scan, self.outbox._read = nil, nil
+  self.outbox.scan, self.outbox._read = nil, read
   self:log("warn", "an operator has resumed the outbox; relaying continues after row %d", position)
 end
 
@@ -214,15 +232,16 @@ function Relay:retry(only_signals)
   end
 end
 
----A new cluster repeats all that the table keeps. Say so before the first row.
-function Relay:report_old_rows()
-  if self.state.position > 0 or self.outbox._has_counted then
-    return
-  end
-  local count = must(self.db:query(sql.COUNT))[1].count
-  self.outbox._has_counted = true
-  if count > 0 then
-    self:log("warn", OLD_ROWS, count)
+---Stop at the rows of a former cluster. Otherwise store that there are none, before this cluster numbers a row itself.
+function Relay:refuse_former_rows()
+  local found = states.is_new(self.state) and must(self.db:query(sql.COUNT))[1]
+  if found and found.count > 0 then
+    if self.state.former_asides ~= found.asides then
+      self:update({ former_asides = found.asides })
+    end
+    error(errors.new("compacted", FORMER_ROWS:format(found.count, self.name, found.asides)), 0)
+  elseif self.state.is_new then
+    self:update({ is_new = false, former_asides = false })
   end
 end
 
@@ -272,11 +291,8 @@ end
 ---@param last integer The highest number in the database.
 function Relay:detect_restore(last)
   local state = self.state
-  local known_at, answered = (state.read or NO_READ).at, must(self.db:query(sql.ANSWERED))[1]
-  self.answered_at = answered.at
-  if not answered.at or answered.at > clock.now(self.node) then -- The schema is that of release 0.5, or the clocks were set back since.
-    answered = NO_READ
-  end
+  local known_at = (state.read or NO_READ).at
+  local answered = self:last_answer() or NO_READ
   local is_behind = last > state.position or answered.at > known_at
   local is_checked = state.checked_era == self.era -- The numbers that the cluster lacks were given since.
   if is_behind and not is_checked and self:may_be_restored() then
@@ -519,7 +535,7 @@ function M.run(outbox, lock)
   self.started = lists.joined(self.state.started or {}, {})
   self.lanes = lanes.new(states.asides(node, name))
   outbox.lanes = self.lanes
-  self:report_old_rows()
+  self:refuse_former_rows()
   local last = reading.number(self, -1, 0) -- It numbers nothing, because the database is not verified yet.
   self:detect_restore(last)
   self:number_backlog(last)

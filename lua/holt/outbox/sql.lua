@@ -312,8 +312,9 @@ M.ANSWERED = ON_PRIMARY .. [[select (n ->> 'answered_at')::float8 as at, (n ->> 
 ---The waits that were due before the time $1 are about to time out. They know the rows up to the number $2.
 M.ANSWER = "update holt.outbox_numbers set answered_at = $1, answered_number = $2"
 
----One row with the `count` of the rows that have a number, and are not erased.
-M.COUNT = ON_PRIMARY .. "select count(*) as count from holt.outbox where number is not null and kind <> 'erased'"
+---One row with the `count` of the rows that have a number, and are not erased. `asides` counts those of them that have an error.
+M.COUNT = ON_PRIMARY .. [[select count(*) as count, count(error) as asides
+  from holt.outbox where number is not null and kind <> 'erased']]
 
 ---Give the rows with the numbers $1 the errors $2. An empty text removes the error.
 M.MARK = [[update holt.outbox o set error = nullif(m.error, ''), kept_since = now()

@@ -25,6 +25,7 @@ local M = {}
 M.MAP = "holt.outbox"
 
 local MAP_OPTIONS = { key_codec = "raw" }
+local NOT_NEW = "--again is only for an outbox that has stopped in a new cluster, but '%s' lacks rows; see: holt outbox list"
 
 ---@class holt.outbox.State
 ---@field stamp? integer Absent until it is stored.
@@ -37,7 +38,9 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field feeds string[] The workflows that have a mark of this outbox.
 ---@field problem? string Why the relay does not go on.
 ---@field is_stopped? boolean The problem needs `resume`.
----@field may_resume? boolean
+---@field may_resume? true|"again"
+---@field is_new? boolean No relay has made sure yet that the table lacks the rows of a former cluster.
+---@field former_asides? integer Of a new outbox that has stopped: the rows that the former cluster has set aside.
 ---@field resumed_at? number The rows that were written before this time may have been relayed under lost numbers.
 ---@field read? holt.outbox.Read
 ---@field db_clock? holt.outbox.DbClock
@@ -92,7 +95,7 @@ end
 ---@param name string
 ---@return holt.outbox.State
 function M.read(node, name)
-  return must(M.map(node):get(M.key(name))) or { position = 0, feeds = {} }
+  return must(M.map(node):get(M.key(name))) or { position = 0, feeds = {}, is_new = true }
 end
 
 ---@param node holt.Node
@@ -143,6 +146,14 @@ function M.change(node, name, change)
       M.write(t, map, name, state)
     end
   end))
+end
+
+---Whether the numbered rows of the table, if it has any, are those of a former cluster. A position of 0 does not prove that: a backup from
+---before the first row has it too. A relay of release 0.9 moves the position, and leaves the mark.
+---@param state holt.outbox.State
+---@return boolean
+function M.is_new(state)
+  return state.is_new == true and state.position == 0
 end
 
 --- Operators ----------------------------------------------------------------------------------------------------------
@@ -209,14 +220,24 @@ end
 ---Let a stopped relay go on with the rows that its database has.
 ---@param node holt.Node
 ---@param name string
+---@param again? boolean A new outbox relays the rows of the former cluster too.
 ---@return boolean was_stopped
-function M.resume(node, name)
-  local was_stopped = false
-  M.change(node, name, function(state)
-    was_stopped, state.may_resume = state.is_stopped == true, true
+---@return integer? given_up Of a new outbox without `again`: the rows that the former cluster has set aside.
+function M.resume(node, name, again)
+  local was_stopped, given_up = false, nil ---@type boolean, integer|nil
+  M.change(node, name, function(state, t)
+    was_stopped = state.is_stopped == true
+    if was_stopped and again and not M.is_new(state) then
+      t:abort(errors.new("invalid", NOT_NEW:format(name)))
+      return false
+    end
+    state.may_resume = again and "again" or true
+    if M.is_new(state) and not again then
+      given_up = state.former_asides
+    end
     return was_stopped
   end)
-  return was_stopped
+  return was_stopped, given_up
 end
 
 return M

@@ -29,7 +29,7 @@ function Node:outbox(db, options) end
 ---@field failed? integer Rows that cannot be relayed as they are.
 ---@field blocked? integer Rows behind a waiting or failed row of their run or key.
 ---@field problem? string Why nothing is relayed.
----@field problem_code? string The code of that error: `compacted` if the database lacks rows.
+---@field problem_code? string The code of that error: `compacted` if the database lacks rows, or has those of a former cluster.
 
 ---What `node:outbox` returns.
 ---@class holt.Outbox

@@ -44,13 +44,16 @@ return {
   outbox_resume = {
     method = "outbox_resume", verb = "outbox resume [OUTBOX]", rights = { outbox = "write" }, errors = { "not_found" },
     audit = "always",
-    summary = "Let a relay go on that has stopped because its database lacks rows.",
-    request = schema.object({ outbox = OUTBOX }),
-    answer = schema.object({ was_stopped = schema.boolean("") }, "was_stopped"),
+    summary = "Let a relay go on that has stopped because its database lacks rows, or has those of a former cluster.",
+    request = schema.object({ outbox = OUTBOX, again = schema.boolean("In a new cluster: relay the rows of the former one again.") }),
+    answer = schema.object({
+      was_stopped = schema.boolean(""),
+      given_up = schema.integer("In a new cluster, without `again`: the waiting, failed and blocked rows of the former one."),
+    }, "was_stopped"),
     run = function(call, request)
-      local was_stopped = reach(call).resume(call:cluster(), request.outbox or "main")
+      local was_stopped, given_up = reach(call).resume(call:cluster(), request.outbox or "main", request.again)
       call.has_changed_nothing = not was_stopped
-      return { was_stopped = was_stopped }
+      return { was_stopped = was_stopped, given_up = given_up }
     end,
   },
 }

@@ -148,7 +148,8 @@ STATEMENTS[sql.ANSWER] = function(self, time, number)
 end
 
 STATEMENTS[sql.COUNT] = function(self)
-  return { { count = #self:range(0, self.last) } }
+  local rows = self:range(0, self.last)
+  return { { count = #rows, asides = #lists.filter(rows, function(row) return row.error ~= nil end) } }
 end
 
 ---@param self holt.test.sim.Outbox
