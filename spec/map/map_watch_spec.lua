@@ -98,6 +98,35 @@ describe("a watch of a map", function()
     assert(not report.failure, report.failure and report.failure.text)
   end)
 
+  it("has only its key, and each clear", function()
+    local map = cluster.start(1)[1]:map("stock")
+    local keys = { "P1", "P10", "", 7, "7", false, { "hall", 2 } }
+    local watches = {}
+    for i, key in ipairs(keys) do
+      assert(map:set(key, i))
+    end
+    for i, key in ipairs(keys) do
+      watches[i] = map:watch({ key = key == 7 and 7.0 or key, resync = true, timeout = PATIENCE })
+    end
+    for i, key in ipairs(keys) do
+      assert(map:set(key, -i))
+    end
+    assert(map:clear())
+    for i, watch in ipairs(watches) do
+      local first, second, third = watch(), watch(), watch()
+      assert.same({ "insert", keys[i], i }, { first.type, first.key, first.value })
+      assert.same({ "update", keys[i], -i }, { second.type, second.key, second.value })
+      assert.equal("clear", third.type)
+      watch:close()
+    end
+  end)
+
+  it("takes no key with a prefix", function()
+    local map = cluster.start(1)[1]:map("stock")
+    assert.error_matches(function() map:watch({ key = "P1", prefix = "P" }) end, "give 'key' or 'prefix', not both")
+    assert.error_matches(function() map:watch({ key = 0 / 0 }) end, "NaN")
+  end)
+
   it("ends when the map is closed", function()
     local node = cluster.start(1)[1]
     local map = node:map("stock")

@@ -55,6 +55,7 @@ local RULES = {
 }
 local TLS_RULES = { certificate = { "string" }, key = { "string" } }
 local SUBJECT_RULES = { hear = { "string|list" }, emit = { "string|list" } }
+local FEED_RULES = { map = { "any" }, key = { "any" } }
 local WEBSOCKET_RULES = { protocols = { "list" } }
 local FORM_RULES = { origins = { "list" } }
 local LINKS_PATH = "/holt"
@@ -194,12 +195,20 @@ function Web:files(path, folder)
   return self
 end
 
--- A function as it is; for subjects, that method of their bridge.
-local function handler_of(self, name, given, rules, method)
+-- A function as it is; for subjects or a key, that method of their bridge or feed. The second result is the feed.
+local function handler_of(self, name, path, given, rules, method)
   if callable.is(given) then
     return given
   elseif given == nil then
     error(('web:%s: expected a function, or subjects such as { hear = "sensors.>" }, after the path'):format(name), 3)
+  elseif type(given) == "table" and (given.map ~= nil or given.key ~= nil) then
+    options.check("web:" .. name, given, FEED_RULES)
+    local key = recorded(self, "route", ("key of %s"):format(path), given.key)
+    local feed, problem = require("holt.http.key_feed").new(path, given.map, key)
+    if not feed then
+      error(("web:%s: %s"):format(name, problem), 3)
+    end
+    return function(sink, request) feed[method](feed, sink, request) end, feed
   end
   local subjects = options.check("web:" .. name, type(given) == "string" and { hear = given } or given, rules)
   local bridge, problem = require("holt.http.bridge")(self.node, subjects)
@@ -213,20 +222,22 @@ end
 
 function Web:websocket(path, given, opts)
   check_self(self, "websocket")
-  local handler = handler_of(self, "websocket", given, SUBJECT_RULES, "serve")
+  local handler, feed = handler_of(self, "websocket", path, given, SUBJECT_RULES, "serve")
   local protocols = options.check("web:websocket", opts, WEBSOCKET_RULES).protocols
   require("holt.http.socket").check_protocols("web:websocket", protocols)
   local route = { path = path, origins = self.settings.origins, protocols = protocols }
   handler = recorded(self, "connection", ("websocket %s"):format(path), handler)
-  add(self, "websocket", "GET", path, require("holt.http.websocket").route(handler, route))
+  handler = require("holt.http.websocket").route(handler, route)
+  add(self, "websocket", "GET", path, feed and feed:admitting(handler) or handler)
   return self
 end
 
 function Web:events(path, given)
   check_self(self, "events")
-  local handler = handler_of(self, "events", given, { hear = SUBJECT_RULES.hear }, "feed")
+  local handler, feed = handler_of(self, "events", path, given, { hear = SUBJECT_RULES.hear }, "feed")
   handler = recorded(self, "connection", ("events %s"):format(path), handler)
-  add(self, "events", "GET", path, require("holt.http.events")(handler, self.settings.origins))
+  handler = require("holt.http.events")(handler, self.settings.origins)
+  add(self, "events", "GET", path, feed and feed:admitting(handler) or handler)
   return self
 end
 

@@ -25,6 +25,9 @@ local function covers(self, key)
   return type(key) == "string" and key:sub(1, #prefix) == prefix
 end
 
+---Whether the watches of a handle, offline or not, can have this key.
+M.covers = covers
+
 ---@param self table
 ---@param opts any
 ---@return holt.Map
@@ -43,11 +46,15 @@ end
 local function narrowed(self, method, opts)
   if not self.prefix or type(opts or {}) ~= "table" then
     return opts
-  elseif not opts or opts.prefix == nil then
-    return tables.merged(opts or {}, { prefix = self.prefix })
-  elseif not covers(self, opts.prefix) then
-    local text = "map:%s: option 'prefix' must start with '%s', the prefix of this handle; for other keys use node:map(name, {})"
-    error(text:format(method, self.prefix), options.script_level())
+  end
+  opts = opts or {}
+  local has_key = method == "watch" and opts.key ~= nil
+  local name = has_key and "key" or "prefix"
+  if opts[name] == nil then
+    return tables.merged(opts, { prefix = self.prefix })
+  elseif not covers(self, opts[name]) then
+    local text = "map:%s: option '%s' must start with '%s', the prefix of this handle; for other keys use node:map(name, {})"
+    error(text:format(method, name, self.prefix), options.script_level())
   end
   return opts
 end

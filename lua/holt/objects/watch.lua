@@ -1,6 +1,8 @@
 --- Watching a map: `for change in map:watch { … } do`, every change in order, from a revision on.
 -- @module holt.objects.watch
+local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
+local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -17,7 +19,13 @@ local M = {}
 
 local CATCH_UP = 1 -- seconds
 local BATCH = 1024 -- Changes that a loop gets before other tasks have a turn.
-local RULES = { prefix = { "string" }, since = { "integer", min = 0 }, resync = { "boolean" }, timeout = { "seconds" } }
+local RULES = {
+  key = { "any" },
+  prefix = { "string" },
+  since = { "integer", min = 0 },
+  resync = { "boolean" },
+  timeout = { "seconds" },
+}
 
 -- The watches of a script that is ending. The collector must not take one before its unread changes are counted.
 local closing = {} -- luacheck: ignore 241
@@ -32,6 +40,7 @@ local closing = {} -- luacheck: ignore 241
 ---@field is_replaced? boolean Its task has gone on to a newer watch from the same line.
 ---@field is_accounted_for? boolean At a reload its loop has caught up, or has warned of the rest.
 ---@field interrupted? integer The rounds that a reload has canceled without a wait.
+---@field key_bytes? string The only key that it wants, encoded.
 ---@field is_raw? boolean It gives keys as bytes, and no values.
 ---@field waiter? table While a task waits for a change.
 local Watch = {}
@@ -48,13 +57,18 @@ local function value_of(self, bytes, is_key)
   return object.decoded(self.map[1], bytes, is_key)
 end
 
-local function is_wanted(self, key)
-  return not self.prefix or (type(key) == "string" and key:sub(1, #self.prefix) == self.prefix)
+local function is_wanted(self, key, key_bytes)
+  if self.key_bytes then
+    return key_bytes == self.key_bytes
+  elseif self.is_raw or not self.prefix then
+    return true
+  end
+  return type(key) == "string" and key:sub(1, #self.prefix) == self.prefix
 end
 
 local function add(self, type, key_bytes, old, new, revision)
   local key = value_of(self, key_bytes, true)
-  if type ~= "clear" and not is_wanted(self, key) then
+  if type ~= "clear" and not is_wanted(self, key, key_bytes) then
     return
   end
   if revision <= self.counted_upto then
@@ -107,7 +121,7 @@ local function add_listing(self, entries, upto)
   for i = 1, #entries, 3 do
     local key_bytes, value, revision = entries[i], entries[i + 1], entries[i + 2]
     local key = value_of(self, key_bytes, true)
-    if is_wanted(self, key) then
+    if is_wanted(self, key, key_bytes) then
       present[key_bytes] = true
       if self.known[key_bytes] ~= revision then
         local type = self.known[key_bytes] and "update" or "insert"
@@ -341,20 +355,43 @@ local WATCH = scope.kind({
   end,
 })
 
----Watch a map. `since`: changes after that revision, by default from the present on; `prefix`: only keys with that prefix; `resync`: if
----the requested changes are not retained, list the present entries instead of raising an error.
+-- The bytes of the option `key`, and the prefix by which a member filters the changes.
 ---@param map holt.Map
----@param opts? { prefix?: string, since?: integer, resync?: boolean, timeout?: number }
+---@param opts { key?: any, prefix?: string }
+---@return string|nil key_bytes
+---@return string|nil prefix
+local function filter_of(map, opts)
+  local key = opts.key
+  if key == nil then
+    return nil, opts.prefix
+  elseif opts.prefix then
+    arguments.refuse("map:watch", "give 'key' or 'prefix', not both")
+  elseif key ~= key then
+    arguments.refuse("map:watch", "option 'key' is not a number (NaN)")
+  end
+  object.check_key(map, "watch", key) -- An outage does not matter here, because a watch stores no key.
+  local has_prefixes = map.spec.key == codecs.msgpack or map.spec.key == codecs.raw
+  local is_prefix = has_prefixes and type(key) == "string"
+  return must(core.object_encode(map[1], key, true)), is_prefix and key or nil
+end
+
+---Watch a map. `since`: changes after that revision, by default from the present on; `key`: only that key; `prefix`: only keys with that
+---prefix; `resync`: if the requested changes are not retained, list the present entries instead of raising an error.
+---@param map holt.Map
+---@param opts? { key?: any, prefix?: string, since?: integer, resync?: boolean, timeout?: number }
 ---@return holt.Watch
 function M.new(map, opts)
   opts = options.check("map:watch", opts, RULES)
+  local key_bytes, prefix = filter_of(map, opts)
   must(core.subscription_room(map.node))
   map.watches = map.watches or map.node.backend.watches(map)
   local self = setmetatable({
     map = map,
     era = core.client_era(map.node),
     cluster_id = core.cluster_id(map.node),
-    prefix = opts.prefix,
+    key = opts.key,
+    key_bytes = key_bytes,
+    prefix = prefix,
     has_looked = not opts.since,
     timeout = opts.timeout,
     is_resyncing = opts.resync,
@@ -389,10 +426,10 @@ end
 
 ---A watch for holt's own use that decodes nothing: its changes have their keys as bytes, and no values.
 ---@param map holt.Map
----@param since integer
+---@param since? integer
 ---@return holt.Watch
 function M.raw(map, since)
-  local self = M.new(map, { since = since })
+  local self = map:watch({ since = since })
   self.is_raw = true
   return self
 end

@@ -7,7 +7,9 @@ local M = {}
 local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, new, revision
 
 local function is_wanted(watch, key_bytes)
-  if not watch.prefix or not key_bytes then
+  if key_bytes and watch.key_bytes then
+    return key_bytes == watch.key_bytes
+  elseif not watch.prefix or not key_bytes then
     return true
   end
   local _, key = core.object_decode(watch.map[1], key_bytes, true)

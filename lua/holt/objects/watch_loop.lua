@@ -15,6 +15,7 @@ local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
+local show = require("holt.util.show")
 local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
@@ -45,7 +46,7 @@ local WEAK_KEYS = { __mode = "k" }
 local Loop = {}
 Loop.__index = Loop
 
----The watches and the ending loops of a node that have the same map and prefix.
+---The watches and the ending loops of a node that have the same map, and the same key or prefix.
 ---@class holt.WatchFamily
 ---@field watches table<table, holt.Scope>
 ---@field summaries? table<holt.Scope, holt.WatchSummary> A cache, cleared when a watch joins, leaves, begins or changes its place.
@@ -398,13 +399,26 @@ end
 
 --- Beginning -----------------------------------------------------------------------------------------------------------
 
+---@param watch table
+---@return string
+local function subject_of(watch)
+  local subject = ("the changes of map '%s'"):format(watch.map.name)
+  if watch.key_bytes then
+    return ("%s at the key %s"):format(subject, show.text(watch.key))
+  elseif watch.prefix then
+    return ("%s under '%s'"):format(subject, watch.prefix)
+  end
+  return subject
+end
+
 ---Register a new watch, before it asks where it begins.
 ---@param watch table
 ---@return holt.Guard opening Close it when the watch has begun, or has failed to.
 function M.register(watch)
-  local key = ("%s\0%s\0%s"):format(watch.map.node.boot, watch.map.name, watch.prefix or "")
+  local filter = watch.key_bytes and "key " .. watch.key_bytes or "prefix " .. (watch.prefix or "")
+  local key = table.concat({ watch.map.node.boot, watch.map.name, filter }, "\0")
   local family = families[key] or {
-    subject = ("the changes of map '%s'%s"):format(watch.map.name, watch.prefix and (" under '%s'"):format(watch.prefix) or ""),
+    subject = subject_of(watch),
     watches = setmetatable({}, WEAK_KEYS),
     ending = indexed_list.new(BY_RUN),
     polling = setmetatable({}, { __mode = "kv" }),

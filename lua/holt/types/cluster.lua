@@ -581,7 +581,8 @@ function Map:copy(options) end
 
 ---Iterate over new changes, or over the changes after the revision `since`. If those are not kept, the watch raises `compacted`; with
 ---`resync` it first returns the current entries instead. With `resync` and no `timeout`, a client's first read waits out an outage.
----@param options? { prefix?: string, since?: integer, resync?: boolean, timeout?: number } `timeout` ends a quiet watch.
+---With `key` it has only the changes of that key, and `clear`; that excludes `prefix`.
+---@param options? { key?: any, prefix?: string, since?: integer, resync?: boolean, timeout?: number } `timeout` ends a quiet watch.
 ---@return holt.Watch
 function Map:watch(options) end
 

@@ -181,23 +181,29 @@ function Web:before(f) end
 ---@return holt.Web self
 function Web:files(path, folder) end
 
----Accept WebSockets: with a function `(socket, request)`, after which the socket is closed; or bound to subjects of the bus.
+---Accept WebSockets: with a function `(socket, request)`, after which the socket is closed; or bound to subjects of the bus; or
+---as a feed of one key of a map.
 ---@param path string
----@param handler function|{ hear?: string|string[], emit?: string|string[] }
+---@param handler function|{ hear?: string|string[], emit?: string|string[] }|holt.FeedOptions
 ---@param options? { protocols?: string[] } Its subprotocols, the preferred one first. A client that asks only for others gets 400.
 ---@return holt.Web self
 function Web:websocket(path, handler, options) end
 
----Send server-sent events: with a function `(stream, request)`, which is canceled when the client leaves; or the events of subjects. An
----idle stream gets a comment every 15 seconds.
+---Send server-sent events: with a function `(stream, request)`, which is canceled when the client leaves; or the events of subjects; or
+---the values of one key of a map. An idle stream gets a comment every 15 seconds.
 ---@param path string
----@param handler function|string|{ hear: string|string[] }
+---@param handler function|string|{ hear: string|string[] }|holt.FeedOptions
 ---@return holt.Web self
 function Web:events(path, handler) end
 
 ---Take no more connections, and wait up to the node's `drain_timeout` for requests in progress.
 ---@param options? { timeout?: number } Instead of `drain_timeout`. Requests that take longer are canceled.
 function Web:close(options) end
+
+---One key of a map, for `web:websocket` and `web:events`. A client gets its value as JSON (`null` if absent), and again when it changes.
+---@class holt.FeedOptions
+---@field map holt.Map
+---@field key any A parameter of the path such as ":id", a fixed key, or a function of the request. Its `nil` or `false` gives 404.
 
 ---What the handler of a route gets.
 ---@class holt.HttpRequest
