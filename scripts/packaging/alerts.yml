@@ -189,6 +189,10 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations: { summary: '"holt workflow runs {{ $labels.workflow }} --state stuck" tells why runs are stuck' }
+      - alert: HoltTimeoutsHeld
+        expr: 'max without (instance, pod) (holt_workflow_timeouts_held) == 1'
+        labels: { severity: warning }
+        annotations: { summary: 'The waits of workflow {{ $labels.workflow }} do not time out, because of journal {{ $labels.journal }}' }
       - alert: HoltOutboxStopped
         expr: 'max without (instance, pod) (holt_outbox_stopped) == 1'
         for: 1m

@@ -71,6 +71,7 @@ local CASES = {
     { 'holt_workflow_runs{workflow="trip",state="waiting"}', 0, 1 },
     is_combined = true,
   },
+  HoltTimeoutsHeld = { { 'holt_workflow_timeouts_held{workflow="delivery",journal="scans"}', 1, 0 }, is_combined = true },
   HoltOutboxStopped = { { 'holt_outbox_stopped{outbox="main"}', 1, 0 }, is_combined = true },
   HoltOutboxLags = { { 'holt_outbox_lag_seconds{outbox="main"}', 60, 59 }, is_combined = true },
   HoltOutboxRowsFailed = { { 'holt_outbox_failed_rows{outbox="main"}', 1, 0 }, is_combined = true },

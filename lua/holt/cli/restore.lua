@@ -62,6 +62,8 @@ local function say_cluster(folder, name)
   term.say("restore: changes that operators made after the backup, such as canceling or resuming a run, are lost, even if an outbox "
     .. "repeats the run's signals. Repeat these changes from the audit log before you start workers: see \"Repeat operators' changes\" "
     .. "in the manual")
+  term.say("restore: if a journal's consumer group signals a workflow, that workflow's waits do not time out now. When the nodes that "
+    .. "write the journal are back, run: holt journal release JOURNAL")
 end
 
 -- All of the file is read and checked before anything is written.

@@ -1,7 +1,8 @@
---- `log:drop_place`: remove the place of a group that is out of use. It holds the group's lock meanwhile.
+--- `log:drop_place`: remove the place of a group that is out of use, and let no workflow wait for it. It holds the group's lock meanwhile.
 -- @module holt.journal.drop_place
 local arguments = require("holt.util.arguments")
 local errors = require("holt.errors")
+local feeds = require("holt.journal.feeds")
 local group = require("holt.journal.group")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
@@ -12,6 +13,10 @@ local RULES = { group = { "string" }, key = { "string" }, timeout = { "number", 
 
 local function drop(log, id, timeout)
   local lock <close> = must(log.node:lock("holt.group." .. id, { wait = 0, timeout = timeout, try = true }))
+  local name = feeds.name_of(id)
+  if must(feeds.map(log.node):get(feeds.PREFIX .. name, { linearizable = true, timeout = timeout })) then
+    log.node._feeds().release(log.node, log.name, { forget = true, timeout = timeout, name = name })
+  end
   return places.new(log, id):drop({ fence = lock.fence, timeout = timeout })
 end
 

@@ -23,13 +23,16 @@ local batches = require("holt.journal.batches")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local feeds = require("holt.journal.feeds")
 local group_retention = require("holt.journal.group_retention")
+local lists = require("holt.util.lists")
 local locks = require("holt.objects.lock")
 local must = require("holt.util.must")
 local places = require("holt.journal.place")
 local reader = require("holt.journal.reader")
 local settings = require("holt.journal.settings")
 local stalls = require("holt.journal.stalls")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
@@ -64,6 +67,8 @@ local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 ---@field entry? holt.Entry Under way; of a batch, the first.
 ---@field entries? holt.Entry[] The batch that is under way.
 ---@field member? holt.GroupMember
+---@field lacks_run? boolean In this call of the handler, a signal has not found its run.
+---@field signals_wait? boolean In this call, such a signal is stored for its run.
 
 ---One member's part in a group.
 ---@class holt.GroupMember
@@ -83,6 +88,16 @@ local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 ---@field alone_since? number A client: its member has served it since then, and no holder of the journal was linked.
 ---@field has_warned? boolean Of that.
 ---@field problem? string The code of the failure that was reported last.
+---@field items? holt.GroupItem[] What the handler is working on.
+---@field history? string The cluster's history that `position` belongs to.
+---@field name string This field and the following ones are for the workflows that the group feeds: see holt.journal.feeds.
+---@field fed table<string, true> The workflows in the group's record.
+---@field signaled? table<string, true> Other workflows, which the running handler may have added to the record.
+---@field answerers table<string, holt.Task> By workflow.
+---@field changed holt.WaitQueue It is woken when `position` may have moved.
+
+---@class holt.Node
+---@field _first_group_at number The `core.now()` at which the first of its groups began.
 
 ---Raises misuse of the option `group`.
 ---@param log holt.Log
@@ -190,7 +205,17 @@ end
 ---@field sequence integer
 ---@field position integer
 ---@field hash string
+---@field time number
 ---@field late? holt.SequenceRange
+
+-- Answer the waits of these workflows that are about to time out.
+---@param self holt.GroupMember
+---@param workflows? table<string, true>
+local function feed(self, workflows)
+  if workflows and next(workflows) then
+    self.handler.log.node._feeds().answer(self, lists.keys(workflows))
+  end
+end
 
 -- Run the handler, and note in the place what it has dealt with.
 ---@param self holt.GroupMember
@@ -204,7 +229,11 @@ local function call(self, lock, items)
     acks.offer(item.entry, self.place, item.late)
   end
   handler.entry, handler.entries = entries[1], handler.batch and entries
+  self.items = items
   local is_handled = self.handle(handler.log, handler, entries[1])
+  self.items = nil
+  feed(self, self.signaled)
+  self.signaled = nil
   handler.entry, handler.entries = nil, nil
   local is_skipped = not is_handled and #items == 1 and is_active(handler)
   local rest, state = {}, nil
@@ -246,6 +275,9 @@ local function deliver(self, lock, items)
     end
   end
   self.position = items[#items].position + 1
+  if self.changed.first then
+    self.changed:wake_all()
+  end
   handler.is_off = handler.is_off or handler.is_once
   return not handler.is_off and not save_due(self, lock)
 end
@@ -285,7 +317,7 @@ local function gather(self, lock, entries, entry)
       save(self, lock) -- An acknowledgement of this entry would cover the entries before it that this member lacks.
     end
     items[#items + 1] = { entry = entry, author = author, sequence = sequence, position = entry.position, hash = entry.hash,
-      late = place:late_range(author, sequence, last[author] or 0) }
+      time = entry.time, late = place:late_range(author, sequence, last[author] or 0) }
     last[author] = sequence
     if #items == (self.handler.batch or 1) or place:has_forked(author) then
       return items
@@ -387,6 +419,7 @@ local function follow(self, lock)
   while is_active(handler) do
     local before = self.position
     handle_window(self, lock)
+    self.changed:wake_all()
     if self.position ~= before then
       idle_at = core.now() + IDLE_AFTER
     elseif core.now() >= idle_at and may_idle(self) then
@@ -473,6 +506,9 @@ local function take_turn(self)
     start = math.max(start, self.position) -- An earlier turn has dealt with all before it.
   end
   self.position, self.idle_in = start, nil
+  self.history = history
+  self.fed = place.fed
+  feed(self, self.fed)
   stalls.pass(log, ("group '%s'"):format(self.id), start)
   self.passed, self.pass_at = self.position, core.now() + PASS_AFTER
   local ok, raised = pcall(follow, self, lock)
@@ -504,8 +540,18 @@ function M.serve(handler, handle, report)
   local id = M.id_of(handler)
   ---@type holt.GroupMember
   local self = { handler = handler, id = id, place = places.new(handler.log, id, handler.group), handle = handle, report = report,
-    position = 0, passed = 0, unsaved = 0, save_at = math.huge, pass_at = math.huge, patience = PATIENCE }
+    position = 0, passed = 0, unsaved = 0, save_at = math.huge, pass_at = math.huge, patience = PATIENCE,
+    name = feeds.name_of(id), fed = {}, answerers = {}, changed = wait_queue.new() }
+  local node, task = handler.log.node, core.current()
   handler.member = self
+  node._first_group_at = node._first_group_at or core.now()
+  feeds.members[task] = self
+  local _ <close> = defer(function()
+    feeds.members[task] = nil
+    for _, workflow in ipairs(lists.keys(self.answerers)) do
+      self.answerers[workflow]:cancel()
+    end
+  end)
   group_retention.join(self)
   local _ <close> = defer(function() group_retention.leave(self) end)
   while not handler.is_off do

@@ -131,13 +131,34 @@ local function call(handler, entry)
   if outcome == "returned" then
     problem, advice = invoke.failure_of(first, second, third, handler.found)
   end
-  if problem ~= nil then
+  if problem ~= nil and handler.lacks_run then -- The next call decides whether there is something to log.
+    pieces.finish()
+    return "failed", problem
+  elseif problem ~= nil then
     invoke.log_failure(handler.record, problem, nil, advice)
     if handler.retries_returned then
       pieces.finish()
       return "failed", problem
     end
   end
+end
+
+-- One attempt. A signal first gives `not_found` for a run that does not exist, since the handler may deal with that itself. If the
+-- handler fails instead, it is called again, and such signals then wait for their runs.
+---@return holt.Outcome|nil
+---@return any problem
+local function try(handler, entry)
+  handler.lacks_run = false
+  handler.signals_wait = false
+  local outcome, problem = call(handler, entry)
+  if not (outcome and handler.lacks_run) then
+    return outcome, problem
+  elseif handler.is_off or has_lost_lock(handler) or acks.is_refused(entry) then
+    return outcome, problem
+  end
+  handler.lacks_run = false
+  handler.signals_wait = true
+  return call(handler, entry)
 end
 
 -- The error of a failed attempt. One that was raised is also counted and reported.
@@ -175,7 +196,7 @@ local function handle(log, handler, entry)
   local pauses = backoff.new(RETRY_MIN, RETRY_MAX, false)
   stalls.begin_entry(handler, entry.position)
   for attempt = 1, math.huge do
-    local outcome, problem = call(handler, entry)
+    local outcome, problem = try(handler, entry)
     local ok = not outcome or acks.is_refused(entry)
     if ok or handler.is_off or has_lost_lock(handler) then
       return ok

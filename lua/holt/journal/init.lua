@@ -51,6 +51,7 @@ local EMIT_RULES = {
   key = { "string" },
   raw = { "boolean" },
 }
+local RELEASE_RULES = { forget = { "boolean" }, timeout = { "seconds" } }
 local VERIFY_RULES = { progress = { "function" }, timeout = { "seconds" } }
 local EVENTS = {
   "ready",
@@ -170,6 +171,15 @@ end
 ---Remove the place of a group that is out of use.
 function Log:drop_place(name, given)
   return require("holt.journal.drop_place")(self, name, given)
+end
+
+---After a restore: let the waits time out again that this journal's groups hold.
+function Log:release(opts)
+  opts = options.check("log:release", opts, RELEASE_RULES)
+  if not self.node.cluster_settings.has_cluster then
+    arguments.refuse("log:release", "only groups hold timeouts, and they need a cluster")
+  end
+  return require("holt.objects.object").caught(pcall(self.node._feeds().release, self.node, self.name, opts))
 end
 
 ---Let cursors and groups give up the entries up to this position that they cannot read.
@@ -514,6 +524,6 @@ M.closed = for_each(function(log)
 end)
 
 options.take_none(Log, "log:", "off get cursor skip")
-options.check_self(Log, "log", "read drop_place skip register_codec heads stats verify compact known_peers close")
+options.check_self(Log, "log", "read drop_place release skip register_codec heads stats verify compact known_peers close")
 
 return M

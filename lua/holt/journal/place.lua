@@ -15,6 +15,7 @@
 -- @module holt.journal.place
 local by_author = require("holt.journal.by_author")
 local core = require("holt.core")
+local feeds = require("holt.journal.feeds")
 local forks = require("holt.journal.forks")
 local gaps = require("holt.journal.gaps")
 local missed = require("holt.journal.missed")
@@ -22,24 +23,19 @@ local must = require("holt.util.must")
 local pending = require("holt.journal.pending")
 local prefetch = require("holt.journal.prefetch")
 local quota = require("holt.cluster.quota")
-local reading = require("holt.objects.object.reading")
 local retired = require("holt.journal.retired")
 local roster = require("holt.journal.roster")
 
 local M = {}
 
-local MAP = "holt.places"
+local MAP = feeds.MAP
 local OPENING = 1 -- the sequence of an author's first entry, which is no event
 local WRITE_KEYS = 256 -- in one command
 local BUCKETS = 32 -- in one read or transaction
 local LARGE = 256 -- A place with so many authors outlives its handler, so that a reload need not read it again.
 local LINEARIZABLE = { linearizable = true }
 
----@param node holt.Node
----@return holt.Map
-local function map_of(node)
-  return reading.own(node:map(MAP))
-end
+local map_of = feeds.map
 
 ---@type table<holt.Log, table<string, holt.Place>> By id.
 local parked = setmetatable({}, { __mode = "k" })
@@ -49,6 +45,7 @@ local parked = setmetatable({}, { __mode = "k" })
 ---@field group? string Its name.
 ---@field prefix string
 ---@field id string
+---@field fed table<string, true> The workflows that the group fed when the place was last loaded.
 ---@field private history? string The one that it was loaded from: see `history_of`.
 ---@field private recalled table<string, integer> By retired author. Another member may have raised it since an earlier turn.
 ---@field private is_current table<string, true> The authors that were recalled in this turn.
@@ -158,7 +155,10 @@ end
 function Place:load()
   local map, key = self:missed_key()
   local mark = must(map:entry(self.prefix, LINEARIZABLE))
-  self.missed = self:read({ key }, 1)[key] or {}
+  local feeds_key = feeds.PREFIX .. feeds.name_of(self.id)
+  local stored = self:read({ key, feeds_key }, 2)
+  self.missed = stored[key] or {}
+  self.fed = stored[feeds_key] and stored[feeds_key].workflows or {}
   local history, revision = M.history_of(self.log), mark and mark.revision
   local has_other_mark = self.mark ~= nil and revision ~= self.mark
   local was_dropped = self.is_marked and (not mark or has_other_mark)

@@ -7,6 +7,7 @@ local connectors = require("holt.connector.stats")
 local copies = require("holt.monitor.copies")
 local core = require("holt.core")
 local duplicates = require("holt.fleet.duplicates")
+local feeds = require("holt.monitor.feeds")
 local handlers = require("holt.monitor.handlers")
 local health = require("holt.cluster.health")
 local figures = require("holt.workflow.figures")
@@ -336,6 +337,11 @@ return function(node, rules)
     put_queues(out, node, rules)
   end
   put_workflow_figures(out, node, rules)
+  local held = {}
+  for _, each in ipairs(feeds.of(node)) do
+    held[metric.label("workflow", each.workflow) .. "," .. metric.label("journal", each.journal)] = { 1 }
+  end
+  put(out, only(METRICS.workflows, "workflow_timeouts_held"), held)
   local open = journals.of(node)
   put(out, METRICS.journals, labelled("journal", open))
   put(out, METRICS.journal_store, { [""] = open[1] })

@@ -85,6 +85,13 @@ for _, question in ipairs({ "producers.start", "producers.signal", "producers.ou
   questions.register(question, "holt.workflow.server")
 end
 
+---@class holt.Node
+---@field _feeds fun(): table The module through which a journal reaches the workflows that its groups feed.
+
+local function load_feeds()
+  return require("holt.workflow.feeds")
+end
+
 ---A function that outlasts crashes, deploys and days of waiting.
 function Node:workflow(name, opts, f)
   check_member(self, "workflow", 2)
@@ -114,6 +121,7 @@ local M = { methods = tables.merged(objects.methods, Node) }
 ---@param node holt.Node
 function M.attach(node)
   node.objects_open = {}
+  node._feeds = load_feeds
   if node.cluster_settings.is_client then
     local emitter_backend = require("holt.emitter.client")
     node.backend = tables.merged(require("holt.backend.client"), emitter_backend, jobs_backend.client, schedule_backend.client)

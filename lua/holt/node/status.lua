@@ -6,6 +6,7 @@ local core = require("holt.core")
 local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
 local duplicates = require("holt.fleet.duplicates")
+local feeds = require("holt.monitor.feeds")
 local fields = require("holt.node.fields")
 local handlers = require("holt.monitor.handlers")
 local limits = require("holt.monitor.limits")
@@ -116,6 +117,7 @@ function Node:status()
   end
   local records, handler_count = handlers.of(self)
   local outbox_list, duplicate_list = outboxes.of(self), duplicates.of(self)
+  local held_timeouts = feeds.of(self)
   return add_cluster(self, {
     name = self.name,
     id = self.id,
@@ -140,6 +142,7 @@ function Node:status()
     certificate = tls.certificate(self),
     copies = codec.array(copies.of(self)),
     outboxes = outbox_list[1] and codec.array(outbox_list),
+    held_timeouts = held_timeouts[1] and codec.array(held_timeouts),
     duplicate_clients = duplicate_list[1] and codec.array(duplicate_list),
     owners = owners_of(self),
     limits = limits.of(self),

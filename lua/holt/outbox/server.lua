@@ -1,8 +1,11 @@
---- What a worker may know of an outbox that feeds its workflow. A member answers for a client that may not read the outbox's state.
+--- What a worker may know of an outbox or a journal's group that feeds its workflow. A member answers for a client that may not read
+-- their state.
 -- @module holt.outbox.server
+local feeds = require("holt.journal.feeds")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local permission = require("holt.objects.permission")
+local records = require("holt.workflow.feeds.records")
 local states = require("holt.outbox.state")
 local store = require("holt.workflow.store")
 
@@ -11,11 +14,15 @@ local M = { later = {} }
 ---The fence of the last relay. Raises error tables.
 ---@param node holt.Node
 ---@param workflow string
----@param name string Of the outbox.
+---@param name string Of the outbox or the group.
 ---@return integer|nil fence 0 if no relay feeds the workflow. Nil if this node has to ask its member.
 function M.fence(node, workflow, name)
-  if not node.backend.reads_locally and permission.is_in_doubt(node, states.MAP) then
+  local is_group = feeds.is_name(name)
+  if not node.backend.reads_locally and permission.is_in_doubt(node, is_group and feeds.MAP or states.MAP) then
     return nil
+  elseif is_group then
+    local record = must(feeds.map(node):get(feeds.PREFIX .. name, { linearizable = true }))
+    return record and record.workflows[workflow] and records.FENCE or 0
   end
   local state = must(states.map(node):get(states.key(name), { linearizable = true }))
   local feeds_it = state and lists.find(state.feeds, workflow)

@@ -496,6 +496,9 @@ function Emitter:miss(missed) end
 ---@field copies holt.CopyStatus[] A client's offline copies of maps.
 ---@field journals table[] For each open journal, its `name`, the fields of `log:stats()`, `stall_count` and `stall_backlog`.
 ---@field outboxes? holt.OutboxStatus[] The outboxes that the node knows of.
+---At a member, while [a journal's group](../use/journal-signals.md) holds a workflow's timeouts, or has delayed one by a minute:
+---`workflow`, `journal`, `group`, `is_restored` and `delay`.
+---@field held_timeouts? table[]
 ---With `map:own`: each `map`, and the number of `keys` that this node owns. While some of them fail, `failing` counts those, and
 ---`failing_keys` has the first ten, each with `key` and `error`.
 ---@field owners? table[]

@@ -53,6 +53,7 @@ function Node:workflows(options) end
 
 ---@class holt.SignalOptions
 ---@field id? string A signal is dropped if one of the run's last 100 signals had this id, so sending it again is safe.
+---@field entry? holt.Entry In a group's batch: the entry from whose `time` the signal counts. By default the oldest.
 ---@field timeout? number Seconds to wait for the cluster.
 
 ---@alias holt.RunState "running"|"waiting"|"stuck"|"done"|"failed"|"canceled"
@@ -67,7 +68,7 @@ function Node:workflows(options) end
 ---@field error? string Why it has failed, was canceled or is stuck; or the error of its last attempt.
 ---@field canceled_by? string Who has canceled it, such as "token ops" or "node n1": docs/run/audit.md. Lists of open runs do not have it.
 
----@alias holt.HoldKind "pause"|"limit"|"key"|"worker"|"code"|"quota"|"child"|"job"|"signal"|"time"|"backoff"|"stuck"|"outbox"
+---@alias holt.HoldKind "pause"|"limit"|"key"|"worker"|"code"|"quota"|"child"|"job"|"signal"|"time"|"backoff"|"stuck"|"outbox"|"journal"
 
 ---The one thing that holds an open run.
 ---@class holt.RunHold
@@ -75,7 +76,7 @@ function Node:workflows(options) end
 ---@field text string The same in words.
 ---@field tenant? string The tenant that is paused.
 ---@field step? string The step that waits.
----@field target? string The workflow or queue of `id`, or the outbox.
+---@field target? string The workflow or queue of `id`, the outbox, or the journal.
 ---@field id? string The child, the job, or the run that has the key.
 
 ---@class holt.RunListOptions: holt.ReadOptions

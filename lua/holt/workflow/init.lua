@@ -11,6 +11,7 @@
 --   admin/                         what operators see of runs, and do to them
 --   starting.lua, signalling.lua   what callers do
 --   worker.lua                     takes one run as far as it can go
+--   feeds/                         a journal's group that signals: its answers to timeouts, and its hold after a restore
 --   txn.lua, server.lua            `t:start` and `t:signal`; what a member does for a client that only produces
 -- @module holt.workflow
 local adoption = require("holt.workflow.deploy.adoption")

@@ -79,9 +79,14 @@ end
 ---@param request holt.workflow.ProducerRequest
 ---@return boolean is_open
 function M.later.signal(asker, request)
-  local workflow = open_existing(asker, request)
+  check_right(asker, request)
+  local workflow = request.waits and asker.node:workflow(request.workflow) or open_existing(asker, request)
   local value = store.unpack(request.value)
   local message = must(signalling.message("t:signal", request.run, request.signal, value, request.options))
+  if request.written then
+    request.timeout = clock.await(asker.node, request.timeout)
+    signalling.date(asker.node, message, request.written, request.waits == true)
+  end
   message.trace = spans.link_to(spans.checked(request.trace))
   local send = once(workflow, request, function(_, inbox) return inbox:add(message) end)
   return (must(batches.commit(workflow --[[@as any]], request.run, request.timeout, send)))

@@ -4,10 +4,15 @@ local batches = require("holt.workflow.store.batches")
 local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
+local errors = require("holt.errors")
+local feeds = require("holt.journal.feeds")
 local inboxes = require("holt.workflow.store.inbox")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local producer = require("holt.workflow.store.producer")
+local quota = require("holt.cluster.quota")
+local records = require("holt.workflow.feeds.records")
+local requests = require("holt.workflow.store.requests")
 local spans = require("holt.workflow.spans")
 local store = require("holt.workflow.store")
 
@@ -16,7 +21,7 @@ local M = {}
 local ID_MAX = core.constants.limit.job_text
 local RULES = {
   ["t:signal"] = { id = { "string" } },
-  ["workflow:signal"] = { id = { "string" }, timeout = { "seconds" } },
+  ["workflow:signal"] = { id = { "string" }, entry = { "table" }, timeout = { "seconds" } },
 }
 
 ---Check the arguments of a signal, and pack its value.
@@ -46,7 +51,7 @@ end
 ---@return holt.Error? err
 local function send_through_member(self, id, message, timeout)
   local request = { run = id, signal = message.name, value = message.value, options = { id = message.id }, timeout = timeout,
-    trace = message.trace }
+    trace = message.trace, written = message.written, waits = message.waits }
   return producer.write(self, "signal", request)
 end
 
@@ -115,6 +120,82 @@ function M.send_message(self, id, message, timeout, parent)
   return link_run(span:pass(deliver(self, id, message, timeout)))
 end
 
+---Let a signal count from the time of a journal's entry, or from now if that is earlier.
+---@param node holt.Node
+---@param message holt.workflow.Message
+---@param time number
+---@param waits? boolean
+function M.date(node, message, time, waits)
+  local restored_at = records.restored_at(node)
+  message.written = math.min(time, clock.now(node))
+  message.restored_at = message.written < restored_at and restored_at or nil
+  message.waits = waits or nil
+end
+
+---Date a signal that the handler of a group sends.
+---@param self holt.workflow.Handle
+---@param member holt.GroupMember
+---@param message holt.workflow.Message
+---@param opts? holt.SignalOptions
+---@return boolean is_first The group has to begin to feed the workflow. A handler that runs once leaves no member to answer.
+local function date_for_group(self, member, message, opts)
+  local entry, time = opts and opts.entry, math.huge
+  for _, item in ipairs(assert(member.items)) do
+    if not entry or item.entry == entry then
+      time = math.min(time, item.time)
+    end
+  end
+  M.date(self.node, message, time, member.handler.signals_wait)
+  if member.fed[self.name] or member.handler.is_once or producer.needs_member(self, "write") then
+    return false
+  end
+  member.signaled = member.signaled or {}
+  member.signaled[self.name] = true
+  return true
+end
+
+---The member of a group whose handler is running, if that group belongs to the workflow's node.
+---@param self holt.workflow.Handle
+---@return holt.GroupMember|nil
+local function sending_member(self)
+  local member = feeds.current()
+  return member and member.handler.log.node == self.node and member or nil
+end
+
+---@param member holt.GroupMember
+---@param err? holt.Error Of a signal.
+local function note_missing_run(member, err)
+  if err and err.code == "not_found" and not member.handler.signals_wait then
+    member.handler.lacks_run = true
+  end
+end
+
+---@param self holt.workflow.Handle
+---@param member holt.GroupMember
+---@param id string
+---@param message holt.workflow.Message
+---@param opts? holt.SignalOptions
+---@return boolean|nil
+---@return holt.Error? err
+local function send_from_group(self, member, id, message, opts)
+  local timeout = clock.await(self.node, opts and opts.timeout)
+  if date_for_group(self, member, message, opts) then
+    local _ <close> = quota.use_reserve()
+    local began = core.now()
+    local _, err = requests.change(self, timeout, function(t) records.add(t, member, self.store, assert(message.written)) end)
+    if err then -- Whatever becomes of that write, the signal is not sent.
+      return errors.fail(err.code == "unknown" and "no_quorum" or err.code, err.message)
+    end
+    timeout = timeout and math.max(0, timeout - (core.now() - began))
+  end
+  local is_open, err = M.send_message(self, id, message, timeout, spans.current())
+  note_missing_run(member, err)
+  if err then
+    return nil, err
+  end
+  return is_open
+end
+
 ---See workflow:signal.
 ---@param self holt.workflow.Handle
 ---@param id string
@@ -125,8 +206,11 @@ end
 ---@return holt.Error? err
 function M.send(self, id, name, value, opts)
   local message, err = M.message("workflow:signal", id, name, value, opts)
+  local member = sending_member(self)
   if not message then
     return nil, err
+  elseif member then
+    return send_from_group(self, member, id, message, opts)
   end
   return M.send_message(self, id, message, opts and opts.timeout, spans.current())
 end
@@ -151,15 +235,23 @@ end
 ---@param self holt.workflow.Handle
 ---@param t holt.Txn
 ---@param id string
----@param ... any
+---@param name string
+---@param value? any
+---@param opts? holt.SignalOptions
 ---@return boolean
-function M.send_in(self, t, id, ...)
-  local message, problem = M.message("t:signal", id, ...)
+function M.send_in(self, t, id, name, value, opts)
+  local message, problem = M.message("t:signal", id, name, value, opts)
   if not message then
     return t:abort(problem) --[[@as any]]
   end
-  local inbox = inboxes.open(t, self.store, id)
+  local inbox, member = inboxes.open(t, self.store, id), sending_member(self)
+  if member and date_for_group(self, member, message, opts) then
+    records.add(t, member, self.store, assert(message.written))
+  end
   local is_open, err = M.add(inbox, message, spans.current())
+  if member then
+    note_missing_run(member, err)
+  end
   if is_open == nil then
     return t:abort(err) --[[@as any]]
   end

@@ -66,6 +66,20 @@ return {
       return { hash = must(hash, err) }
     end,
   },
+  journal_release = {
+    method = "journal_release", verb = "journal release JOURNAL", rights = { places = "write" },
+    audit = "always",
+    summary = "After a restore, let the waits of workflows time out again that the journal's consumer groups hold.",
+    request = schema.object({ name = NAME, forget = schema.boolean("No wait asks these groups, until their next signal.") }, "name"),
+    answer = schema.object({ workflows = schema.list("Those that the groups have signaled.", schema.text("")) }, "workflows"),
+    run = function(call, request)
+      call:reach("places", require("holt.journal.feeds").MAP)
+      local node = call:cluster()
+      local workflows = node._feeds().release(node, request.name, { forget = request.forget, timeout = call.timeout })
+      call.has_changed_nothing = not workflows[1]
+      return { workflows = workflows }
+    end,
+  },
   journal_read = {
     route = "GET /v1/journals/{name}/entries", rights = { name = "fetch" }, errors = { "not_found" },
     audit = "never",

@@ -90,10 +90,10 @@ local PHASE = schema.object({
 }, "state", "began")
 
 local HOLD = schema.object({
-  kind = schema.text("pause, limit, key, worker, code, quota, child, job, signal, time, backoff, stuck or outbox."),
+  kind = schema.text("pause, limit, key, worker, code, quota, child, job, signal, time, backoff, stuck, outbox or journal."),
   text = schema.bytes(""),
   tenant = schema.bytes("The tenant that is paused."), step = schema.bytes("The step that waits."),
-  target = schema.bytes("The workflow or queue of `id`, or the outbox."),
+  target = schema.bytes("The workflow or queue of `id`, the outbox, or the journal."),
   id = schema.bytes("The child, the job, or the run that has the key."),
 }, "kind", "text")
 

@@ -1,13 +1,16 @@
 --- Why an open run does not go on: the one thing that holds it.
 -- @module holt.workflow.admin.blockers
 local admission = require("holt.workflow.store.admission")
+local asks = require("holt.workflow.store.outbox_asks")
 local core = require("holt.core")
+local feeds = require("holt.journal.feeds")
 local fit = require("holt.workflow.deploy.fit")
 local job_counts = require("holt.jobs.counts")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local outbox_hold = require("holt.workflow.store.outbox_hold")
+local records = require("holt.workflow.feeds.records")
 local store = require("holt.workflow.store")
 local values = require("holt.jobs.option_values")
 
@@ -165,6 +168,22 @@ local function of_step(self, step)
   return found
 end
 
+---@param self holt.workflow.Store
+---@param step holt.StepInfo A wait whose deadline has passed.
+---@param note holt.workflow.RelayNote Of the group that has not answered.
+---@return holt.RunHold
+local function of_group(self, step, note)
+  local text = "'%s' times out once group '%s' of journal '%s' has handled the entries from before its deadline; if you have removed "
+    .. "that group, run: holt journal release %s --forget"
+  if note.cluster ~= records.cluster_of(self.node) then
+    text = "'%s' does not time out, because group '%s' of journal '%s' holds it after a restore; when the nodes that write the journal "
+      .. "are back, run: holt journal release %s"
+  end
+  local found = hold("journal", text, step.name, note.group, note.journal, note.journal)
+  found.step, found.target = step.name, note.journal
+  return found
+end
+
 ---Nil while a worker has the run, and there is room. Raises the error of a reader.
 ---@param run holt.workflow.Run
 ---@param job holt.JobInfo|nil
@@ -190,7 +209,10 @@ function M.of(run, job, info, others)
     return hold("time", "it was started for a later time")
   end
   local record = run.records[step.name]
-  if record and record.outbox then
+  if record and record.outbox and feeds.is_name(record.outbox) then
+    local note = (must(run.store.runs:get(asks.NOTES)) or {})[record.outbox]
+    return note and of_group(run.store, step, note) or of_step(run.store, step)
+  elseif record and record.outbox then
     local found = hold("outbox", "'%s' times out once outbox '%s' has relayed the signals from before its deadline", step.name,
       record.outbox)
     found.step, found.target = step.name, record.outbox

@@ -8,6 +8,7 @@
 -- @module holt.workflow.admin.deletion
 local checks = require("holt.workflow.checks")
 local core = require("holt.core")
+local early = require("holt.workflow.store.early")
 local errors = require("holt.errors")
 local links = require("holt.workflow.store.links")
 local lists = require("holt.util.lists")
@@ -82,6 +83,7 @@ local function remove_entries(t, self, id, former)
   if head then
     t:discard(self.runs, store.prefix_of(head.state) .. id)
   end
+  t:discard(self.runs, early.key(id))
   t:set(self.runs, "deleted:" .. id, true, AT_ONCE)
 end
 

@@ -6,6 +6,7 @@
 -- Only a wait makes room in an inbox. So a full one takes one more signal if that ends the present wait.
 -- @module holt.workflow.store.inbox
 local clock = require("holt.cluster.clock")
+local early = require("holt.workflow.store.early")
 local errors = require("holt.errors")
 local layout = require("holt.workflow.store.layout")
 local lists = require("holt.util.lists")
@@ -14,7 +15,7 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
-local INBOX_MAX, INBOX_BYTES, SIGNAL_IDS_MAX = 1000, 256 << 10, 100
+local INBOX_MAX, INBOX_BYTES, SIGNAL_IDS_MAX = layout.INBOX_MAX, layout.INBOX_BYTES, layout.SIGNAL_IDS_MAX
 -- Such a signal stays if it was too late for its wait, so there is a second limit.
 local OVERDRAFT_MAX, OVERDRAFT_BYTES = INBOX_MAX + 100, INBOX_BYTES + 2 * store.VALUE_MAX
 local FULL = "run '%s' of workflow '%s' has a full inbox (%d signals or %d KiB); send the signal again when the run has taken some"
@@ -29,6 +30,8 @@ local NONE = {}
 ---@field at? number When it was sent, if that was before now.
 ---@field written? number This field and the next one: see holt.workflow.Signal.
 ---@field restore? holt.workflow.Restore
+---@field restored_at? number A group sends it for an entry from before the restore at this time.
+---@field waits? boolean If its run does not exist, it waits for it.
 ---@field trace? string The context of its sender.
 ---@field run_trace? string That of the run, once `add` has found it.
 
@@ -86,6 +89,8 @@ function Inbox:add(message)
   local head, id, ids = self.head, identity_of(message)
   if not head and store.exists(self.t, self.store, self.id) then
     return false
+  elseif not head and message.waits then
+    return early.add(self.t, self.store, self.id, message)
   elseif not head then
     return nil, store.not_found(self.store, self.id)
   elseif id and lists.find(head[ids] or NONE, id) then
@@ -93,6 +98,9 @@ function Inbox:add(message)
   end
   local signal = { name = message.name, value = message.value, at = message.at or clock.now(self.store.node), trace = message.trace }
   signal.written, signal.restore = message.written, message.restore
+  if message.restored_at and head.started < message.restored_at then -- The backup has this run, so it is not older than the start.
+    signal.restore = { backup_at = head.started }
+  end
   message.run_trace = head.trace
   local bytes = self.bytes + layout.size_of(signal)
   local is_awaited = lists.find(head.awaited or NONE, signal.name) ~= nil

@@ -11,9 +11,10 @@
 -- "releases:" names the last two codes that have started: see engine/steps/recall.lua.
 -- "archive" is the name of the queue that gets ended runs: see archive.lua.
 -- "deleted:" ID exists for a moment after a delete: see admin/deletion.lua.
+-- "early:" ID has the signals that wait for a run: see early.lua.
 -- "import:" ROLE exists during an import: see import_pause.lua.
 -- "outbox:" NAME says that an outbox feeds the workflow: see outbox_hold.lua.
--- "relays:", "ask:" and "timer:" let a wait ask an outbox before it times out: see outbox_asks.lua.
+-- "relays:", "ask:" and "timer:" let a wait ask an outbox or a journal's group before it times out: see outbox_asks.lua.
 --
 -- A stuck run's job is a dead letter. A run that has ended is one entry, "done:" ID or "failed:" ID, which expires. Users' values are
 -- kept as MessagePack, so each replay gets copies of its own.
@@ -21,6 +22,7 @@
 local attempted = require("holt.workflow.store.attempted")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
+local early = require("holt.workflow.store.early")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local layout = require("holt.workflow.store.layout")
@@ -539,6 +541,7 @@ function M.finish(t, run, ending, keep)
   M.drop_records(t, run, ending.state)
   layout.drop(t, run)
   t:discard(store.runs, run.key)
+  t:discard(store.runs, early.key(run.id))
   local ended = { state = ending.state, value = ending.value, error = ending.error,
     input = head.input, started = head.started, ended = now, version = run.version, parent = head.parent, inbox = head.inbox,
     seed = head.seed, reruns = head.reruns, key = head.key, priority = head.priority, trace = head.trace or run.new_trace,

@@ -17,6 +17,8 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
+M.INBOX_MAX, M.INBOX_BYTES, M.SIGNAL_IDS_MAX = 1000, 256 << 10, 100
+
 local INLINE_MAX = 1024 -- bytes of input and inbox in a head
 local SIGNAL_BYTES = 30 -- beside its name and value
 local INPUT = "\0input"
@@ -28,7 +30,7 @@ local NONE = {}
 ---@field name string
 ---@field value string Packed.
 ---@field at number When it was sent.
----@field written? number Of a signal from an outbox: the time that counts for deadlines, if that is not `at`.
+---@field written? number Of a signal from an outbox or a group: the time that counts for deadlines, if that is not `at`.
 ---@field restore? holt.workflow.Restore Its run may have timed out without it before a restore.
 ---@field trace? string The context of its sender.
 ---@field number? integer It is an entry of its own.
@@ -36,7 +38,7 @@ local NONE = {}
 
 ---@class holt.workflow.Restore
 ---@field backup_at number The backup is not older than this time.
----@field answered_at? number Before the restore, waits had timed out up to this time. Absent if an outbox repeats the signal.
+---@field answered_at? number Before the restore, waits had timed out up to this time. Absent if the signal is repeated.
 
 ---What the head of a split run knows about the other entries.
 ---@class holt.workflow.Split

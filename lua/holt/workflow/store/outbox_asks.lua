@@ -5,6 +5,8 @@
 --
 -- The relay watches the asks, writes how far it has read into its note, and wakes the runs. A worker's write depends on the notes and on
 -- the head of its run, so it misses neither an answer nor a signal.
+--
+-- A journal's group that signals the workflow takes part as a relay does: see holt.workflow.feeds.
 -- @module holt.workflow.store.outbox_asks
 local clock = require("holt.cluster.clock")
 local lists = require("holt.util.lists")

@@ -24,6 +24,8 @@ local REFUSALS = { denied = true, not_found = true, invalid = true, limit = true
 ---@field signal? string
 ---@field value? string The input, or the value of the signal, packed.
 ---@field options? table
+---@field written? number This field and the next one: see holt.workflow.Message.
+---@field waits? boolean
 ---@field trace? string The context of the client's span.
 
 ---@alias holt.workflow.ProducerOutcome { id: string, state: string, result?: any, error?: string }

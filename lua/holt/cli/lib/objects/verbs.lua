@@ -13,7 +13,7 @@ local term = require("holt.cli.lib.term")
 local M = {}
 
 -- Any other argument is the field of its name.
-local FIELDS = { OBJECT = "name", MAP = "name", QUEUE = "name", WORKFLOW = "name", EMITTER = "name", ID = "job" }
+local FIELDS = { OBJECT = "name", MAP = "name", QUEUE = "name", WORKFLOW = "name", EMITTER = "name", JOURNAL = "name", ID = "job" }
 local LOCAL = { "local", help = "read this node's local state, which may be stale, without contacting other nodes" }
 
 ---@class holt.VerbText What a verb adds to its row.
@@ -101,7 +101,7 @@ function M.new(words, text)
         return 2
       end
       local right = operation.rights.name or operation.rights.workflow or operation.rights.outbox
-      right = right or operation.rights.fleet
+      right = right or operation.rights.fleet or operation.rights.places
       local answer, code, failure = asking.ask(values, request, right == "write")
       if answer == nil then
         advise_producer(operation, request, failure or "")

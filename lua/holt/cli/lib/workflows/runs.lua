@@ -10,7 +10,7 @@ local M = {}
 
 local BRIEF_MAX = 60 -- bytes of a value in a table
 local QUEUED_MIN = 1 -- seconds; a shorter wait for a worker gets no row
-local KNOWS_MORE = { outbox = true, job = true } -- The text of these holds says more than the step does.
+local KNOWS_MORE = { outbox = true, journal = true, job = true } -- The text of these holds says more than the step does.
 local text = jobs.text
 
 ---@param seconds? number Since 1970.

@@ -1,6 +1,8 @@
 --- What a worker does for a sleep, and for a wait for signals.
 -- @module holt.workflow.engine.actions.waits
 local clock = require("holt.cluster.clock")
+local core = require("holt.core")
+local early = require("holt.workflow.store.early")
 local lateness = require("holt.workflow.engine.waits.lateness")
 local lists = require("holt.util.lists")
 local quota = require("holt.cluster.quota")
@@ -9,6 +11,8 @@ local slips = require("holt.jobs.slips")
 local spans = require("holt.workflow.spans")
 local tables = require("holt.util.tables")
 local writes = require("holt.workflow.engine.writes")
+
+local DROPPED = "%s: workflow '%s': run '%s' drops %d %s that a journal's group had sent over an hour before the run started"
 
 ---@type table<string, holt.workflow.Action>
 local ACTIONS = {}
@@ -69,6 +73,9 @@ end
 local function commit(run, call, record, changes, plan)
   local function body(t)
     writes.write(t, run, call, record)
+    if call.kind == "wait" then
+      t:expect(run.store.runs, early.key(run.id), false)
+    end
     if plan then
       relays.write(t, run, plan)
     elseif record.ended then
@@ -99,7 +106,7 @@ function ACTIONS.sleep(run, call)
   return ok, err
 end
 
--- The deadline has passed. The wait times out, unless it has to hear from the relay of an outbox first.
+-- The deadline has passed. The wait times out, unless it has to hear from an outbox or a journal's group first.
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
 ---@param record holt.workflow.Record
@@ -138,6 +145,7 @@ local function stick(run, call, record, doubt)
   record.is_doubted, record.is_skipped = true, nil
   return writes.change_head(run, { awaited = false }, function(t)
     writes.write(t, run, call, record)
+    t:expect(run.store.runs, early.key(run.id), false)
     t:fail(run.job, ("%s. A retry of the run takes the signal; a retry with --skip '%s' lets the wait time out"):format(doubt, call.name))
   end)
 end
@@ -160,6 +168,24 @@ local function take(run, call, record, place, now)
   return commit(run, call, record, { awaited = false, inbox = #inbox > 0 and inbox })
 end
 
+-- The write of a wait has failed. If that was for signals from before the run, move them to its inbox. Then the wait is decided anew.
+---@param run holt.workflow.LeasedRun
+---@return any ok
+---@return any err
+local function take_early(run)
+  local runs, key = run.store.runs, early.key(run.id)
+  local list, err = writes.retrying(run.job, runs.get, runs, key)
+  if not list then
+    return false, err
+  end
+  local changes, dropped = early.merge(run.head, list)
+  local ok, problem = writes.change_head(run, changes, function(t) t:discard(runs, key) end)
+  if ok and dropped > 0 then
+    core.log("warn", DROPPED:format(run.store.node.name, run.store.name, run.id, dropped, dropped == 1 and "signal" or "signals"))
+  end
+  return ok, problem
+end
+
 function ACTIONS.wait(run, call)
   local record = record_of(run, call)
   local now = clock.now(run.store.node)
@@ -177,6 +203,9 @@ function ACTIONS.wait(run, call)
   else
     record.asked, record.outbox = nil, nil
     ok, err = commit(run, call, record, { awaited = call.signals })
+  end
+  if ok == false then
+    return take_early(run)
   end
   local has_ended = ok and record.ended
   if has_ended and run.worker.is_sampled then
