@@ -7,6 +7,7 @@
 -- - The group had missed the entry: the transaction removes it from holt.journal.missed.
 -- - The author has forked: of its entries with one sequence only the first is acknowledged, and the others cause a warning.
 -- @module holt.journal.acks
+local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local missed = require("holt.journal.missed")
@@ -69,6 +70,15 @@ end
 ---@return boolean
 function M.is_refused(entry)
   return offers[entry] ~= nil and offers[entry].is_refused == true
+end
+
+---Raise unless the option `entry` is absent, or is an entry that the running handler of a group has received.
+---@param what string The function, for the message.
+---@param entry holt.Entry|nil
+function M.check_option(what, entry)
+  if entry ~= nil and not offers[entry] then
+    arguments.refuse(what, "option 'entry' must be an entry that the running handler of a group has received, such as entries[i]")
+  end
 end
 
 -- Whether an earlier transaction has acknowledged an entry.

@@ -1,5 +1,6 @@
 --- Sending a signal to a run, alone or in a transaction.
 -- @module holt.workflow.signalling
+local acks = require("holt.journal.acks")
 local batches = require("holt.workflow.store.batches")
 local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
@@ -20,7 +21,7 @@ local M = {}
 
 local ID_MAX = core.constants.limit.job_text
 local RULES = {
-  ["t:signal"] = { id = { "string" } },
+  ["t:signal"] = { id = { "string" }, entry = { "table" } },
   ["workflow:signal"] = { id = { "string" }, entry = { "table" }, timeout = { "seconds" } },
 }
 
@@ -35,7 +36,9 @@ local RULES = {
 function M.message(what, id, name, value, opts)
   checks.name(what, "an id", id, ID_MAX)
   checks.name(what, "the name of a signal", name)
-  local signal_id = options.check(what, opts, RULES[what]).id
+  opts = options.check(what, opts, RULES[what])
+  acks.check_option(what, opts.entry)
+  local signal_id = opts.id
   if signal_id then
     checks.name(what, "option 'id'", signal_id)
   end
