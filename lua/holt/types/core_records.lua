@@ -55,6 +55,12 @@ function core.record_ids() end
 ---@return string place "file:line"
 function core.place_of(f) end
 
+---Whether the source of a function begins like this. It costs a fraction of `debug.getinfo`.
+---@param f function
+---@param prefix string
+---@return boolean
+function core.has_source(f, prefix) end
+
 ---Count the events and requests that wait, for the next `record_read` of their handlers.
 ---@param node holt.Node
 function core.node_count_backlogs(node) end

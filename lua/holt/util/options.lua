@@ -307,7 +307,7 @@ end
 ---@param f function
 ---@return boolean
 function M.is_own(f)
-  return debug.getinfo(f, "S").source:sub(1, #OWN) == OWN
+  return core.has_source(f, OWN)
 end
 
 ---The nearest line of the script on the stack, also behind a function of C such as `ipairs`.

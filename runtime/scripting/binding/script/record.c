@@ -1,6 +1,8 @@
 /* record.c - the counters of handlers for Lua. Upvalue 1 of each function is their metatable. */
 #include "scripting/script/record.h"
 
+#include <string.h>
+
 #include "scripting/binding/binding.h"
 #include "scripting/script/hooks.h"
 
@@ -138,12 +140,25 @@ static int l_place_of(lua_State *L) {
   return 1;
 }
 
+/* has_source(f, prefix) */
+static int l_has_source(lua_State *L) {
+  lua_Debug debug;
+  size_t len;
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  const char *prefix = luaL_checklstring(L, 2, &len);
+  lua_pushvalue(L, 1);
+  lua_getinfo(L, ">S", &debug);
+  lua_pushboolean(L, debug.srclen >= len && memcmp(debug.source, prefix, len) == 0);
+  return 1;
+}
+
 void holt_binding_records(lua_State *L) {
   static const luaL_Reg methods[] = {{"__gc", l_gc}, {"__close", l_leave}, {NULL, NULL}};
-  static const luaL_Reg functions[] = {
-      {"record_new", l_new},    {"record_enter", l_enter},      {"record_leave", l_leave},
-      {"record_try", l_try},    {"record_read", l_read},        {"record_ids", l_ids},
-      {"place_of", l_place_of}, {"observe_end", l_observe_end}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"record_new", l_new},          {"record_enter", l_enter},
+                                       {"record_leave", l_leave},      {"record_try", l_try},
+                                       {"record_read", l_read},        {"record_ids", l_ids},
+                                       {"place_of", l_place_of},       {"has_source", l_has_source},
+                                       {"observe_end", l_observe_end}, {NULL, NULL}};
   luaL_newmetatable(L, COUNTERS_TYPE);
   lua_pushvalue(L, -1);
   luaL_setfuncs(L, methods, 1);
