@@ -57,6 +57,7 @@ local LEFT_OUT = {
   ["schedule/schedule"] = "it needs a leader, or no cluster; client_waits_spec.lua and client_sim_waits_spec.lua run schedules at clients",
   ["schedule/schedule_times"] = "it is about the times of one node",
   ["schedule/zone"] = "it calculates times, and has no node",
+  ["txn/follow_up_keys"] = HAS_CLIENTS,
   ["txn/isolation"] = HAS_CLIENTS,
   ["txn/txn_reruns"] = HAS_NODES,
 }

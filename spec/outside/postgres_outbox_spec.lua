@@ -119,6 +119,23 @@ describe("the outbox", function()
     test.stop_all()
   end)
 
+  it("gives a job an id from which alone its follow-up jobs derive theirs", function()
+    local node = start()
+    sql("select holt.put('mail', '1')")
+    node:wait_for("#bodies() == 1")
+    local id, first, second = node:eval([[
+      local function follow(job)
+        return select(2, assert(node:txn(function(t) t:ack(job) return t:put(node:queue("sent"), 1) end))).id
+      end
+      local job = assert(mail:reserve())
+      local first = follow(job)
+      assert(mail:put(1, { id = job.id })) -- After a restore, the job of the row may get another number.
+      return job.id, first, follow(assert(mail:reserve()))]])
+    assert.equal(assert(db:query("select id::text from holt.outbox"))[1].id, id)
+    assert.matches("^%x+%-401f%-8", id)
+    assert.equal(first, second)
+  end)
+
   it("does what docs/use/outbox.md says, and keeps its rows when the SQL runs again", function()
     local file <close> = assert(io.open("docs/use/outbox.md"))
     local page = file:read("a")

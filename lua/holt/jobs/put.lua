@@ -27,6 +27,8 @@ local PUT_RULES = tables.merged(fields.by_name(fields.with(fields.JOB, "is_optio
 local WAITING_RULES = tables.merged(PUT_RULES, { wait = { "seconds" } }) -- Only `queue:put` can wait.
 local UNTIL_ROOM = { wait = math.huge }
 
+M.TXN_RULES = tables.merged(PUT_RULES, { entry = { "table" } })
+
 ---@type table<holt.Queue, true> A put has worked with these handles, so a later one need not wait for their options to be stored.
 local has_put = setmetatable({}, { __mode = "k" })
 

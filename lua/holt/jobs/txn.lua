@@ -28,7 +28,7 @@ function Txn.put(t, handle, item, opts)
   elseif opts == nil then
     return draft:put(place, handle[1], item, OP.put)
   end
-  local replies = puts.check(handle, "t:put", opts)
+  local replies = puts.check(handle, "t:put", opts, puts.TXN_RULES)
   if opts.timeout or opts.fence then
     error("t:put: the options 'timeout' and 'fence' apply to the whole transaction; give them to node:txn", options.script_level())
   end
@@ -36,6 +36,10 @@ function Txn.put(t, handle, item, opts)
     enter(t, replies, "put", QUEUE)
   end
   local receipt = draft:put(place, handle[1], item, puts.operation(handle, opts))
+  if opts.entry then
+    t.put_entries = t.put_entries or {}
+    t.put_entries[draft:op_count()] = opts.entry
+  end
   if replies then
     draft:operate(place, OP.reply_to, nil, nil, replies.name)
   end

@@ -3,6 +3,7 @@
 -- - The entry is already recorded, as after a crash or a lost answer: the transaction ends with `exists`, and the entry
 --   counts as handled even if the handler raises that error.
 -- - `t:ack(entries)` records a batch. If a part of it is recorded, the transaction ends in the same way, and the rest comes again.
+-- - A follow-up job or run of a batch names no entry: the transaction ends with `too_large`, and the batch comes again in halves.
 -- - The member has lost the lock of the group: the fence refuses the transaction.
 -- - The group had missed the entry: the transaction removes it from holt.journal.missed.
 -- - The author has forked: of its entries with one sequence only the first is acknowledged, and the others cause a warning.
@@ -12,8 +13,12 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local missed = require("holt.journal.missed")
 local objects = require("holt.objects.txn.objects")
+local options = require("holt.util.options")
 
 local M = {}
+
+local NEEDS_ENTRY = "in a batch, give t:put and t:start the option entry = entries[i], from which their idempotency keys derive; "
+  .. "without it, the batch is halved until each such entry has a transaction of its own"
 
 ---@class holt.EntryOffer
 ---@field place holt.Place
@@ -23,7 +28,8 @@ local M = {}
 ---@field late? holt.SequenceRange The missed entries that end with this one.
 ---@field hash string
 ---@field is_bundled? boolean It is part of a batch.
----@field is_refused? boolean A transaction has found it acknowledged, or another entry of its batch.
+---@field is_refused? boolean A transaction has found it acknowledged, or another entry of its batch; or its batch is split.
+---@field is_split? boolean Its batch comes again in halves, so no transaction may acknowledge it as a whole.
 ---@field is_repeated? boolean A transaction has found it acknowledged.
 ---@field run? holt.TxnRun The last run of a transaction that has acknowledged it.
 
@@ -138,12 +144,44 @@ local function record(t, list, ranges)
   end
 end
 
+---The bytes that name an entry and its group, also after a restore.
+---@param offer holt.EntryOffer
+---@return string
+local function cause_of(offer)
+  return offer.place.id .. offer.hash
+end
+
+---@class holt.AckedEntries
+---@field offers holt.EntryOffer[]
+local Acked = {}
+Acked.__index = Acked
+
+function Acked:cause_of(entry)
+  local offer = offers[entry]
+  if offer and offer.run == self.offers[1].run then
+    return cause_of(offer)
+  end
+  return nil
+end
+
+-- Refused entries come again, whatever the handler does with the error.
+function Acked:split(place)
+  for _, offer in ipairs(self.offers) do
+    offer.is_refused = true
+    offer.is_split = true
+  end
+  options.warn(NEEDS_ENTRY, place)
+  return errors.new("too_large", NEEDS_ENTRY)
+end
+
 ---@param t any The transaction.
 ---@param entries holt.Entry[] They are offered.
 function M.ack(t, entries)
   local first = offers[entries[1]]
   if first.run == t then -- This body has acknowledged them already.
     return
+  elseif first.is_split then
+    t:abort(errors.new("too_large", NEEDS_ENTRY))
   end
   local list, stored, has_repeat = {}, {}, false
   for i, entry in ipairs(entries) do
@@ -156,12 +194,7 @@ function M.ack(t, entries)
     refuse(t, list)
   end
   record(t, list, stored[""])
-  if not first.is_bundled then -- The bounds of a batch differ after a restore, so nothing names it.
-    t.delivery = first.place.id .. first.hash
-    for _, listener in ipairs(t.ack_listeners or {}) do
-      listener(t.delivery)
-    end
-  end
+  t.acked_entries = setmetatable({ offers = list, cause = #list == 1 and cause_of(first) or nil }, Acked)
 end
 
 ---`t:ack(entry)` and `t:ack(entries)`, with the checks of their arguments.
@@ -182,18 +215,6 @@ function M.acknowledge(t, given, opts)
     objects.misuse("ack", "options are not allowed when you acknowledge a journal entry")
   end
   M.ack(t, entries)
-end
-
----Call `listener` if the body of a transaction has acknowledged an entry, or as soon as it does.
----@param t any
----@param listener fun(delivery: string) `delivery` names the entry and the group, also after a restore.
-function M.when_acknowledged(t, listener)
-  if t.delivery then
-    listener(t.delivery)
-  else
-    t.ack_listeners = t.ack_listeners or {}
-    table.insert(t.ack_listeners, listener)
-  end
 end
 
 return M

@@ -135,7 +135,9 @@ local function call(handler, entry)
     pieces.finish()
     return "failed", problem
   elseif problem ~= nil then
-    invoke.log_failure(handler.record, problem, nil, advice)
+    if not acks.is_refused(entry) then -- A refusal is no fault of the handler.
+      invoke.log_failure(handler.record, problem, nil, advice)
+    end
     if handler.retries_returned then
       pieces.finish()
       return "failed", problem

@@ -37,6 +37,7 @@ local QUEUES_RULES = { prefix = { "string" }, timeout = { "seconds" } }
 
 classes.register("queue", "holt.jobs.queue")
 txn.register("holt.jobs.txn", { "put", "promote", "cancel", "ack", "nack", "snooze", "fail", "extend", "progress" })
+txn.register_puts("holt.jobs.follow_ups")
 txn.register_tracer("holt.jobs.spans")
 questions.register("audit", "holt.audit.reports")
 questions.register("queues", "holt.jobs.backend.server.queues")

@@ -107,7 +107,7 @@ create or replace function holt.outbox_add(kind text, target text, body jsonb, r
   traceparent text default null, tracestate text default null)
 returns uuid language plpgsql as $$
 declare
-  row_id uuid := gen_random_uuid();
+  row_id uuid := overlay(gen_random_uuid()::text placing '401f-8' from 10)::uuid; -- The tag says that no other job has this id.
   locks integer := hashtext('holt.outbox'); -- 0 is the first writer's. The others share 1 and 2 if they are silent, or else 3.
   is_committing boolean;
   problem text := case

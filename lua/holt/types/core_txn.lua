@@ -16,6 +16,13 @@ function core.draft_new() end
 ---@return function
 function core.txn_method(name, method, job_class, remember_ms) end
 
+---Whether a job's key derives from an id that a script has chosen, and that a later job may therefore have too.
+---@param unique_key string
+---@param queue string For a dead letter, its original queue.
+---@param id string
+---@return boolean
+function core.is_key_reusable(unique_key, queue, id) end
+
 ---A client's member has found that this handle fits its object, so drafts take it without a check.
 ---@param box holt.Box
 function core.txn_confirm(box) end
@@ -152,6 +159,13 @@ function Draft:writes(place) end
 ---@param is_leased? boolean
 function Draft:set(place, box, key, value, expiry, is_leased) end
 
+---Replace the value with which the body has last set this key. Unlike `set`, it adds no operation.
+---@param place integer
+---@param box holt.Box
+---@param key any
+---@param value any
+function Draft:rewrite(place, box, key, value) end
+
 ---Let the last operation, which sets an existing entry of a map without a time to live, leave the entry's expiry.
 function Draft:keep_ttl() end
 
@@ -185,6 +199,19 @@ function Draft:amend(id, number) end
 ---@return table receipt Filled by `settle`.
 function Draft:put(place, box, item, op, ...) end
 
+---Whether a put without an id follows the first so many operations.
+---@param op_count integer
+---@return boolean
+function Draft:has_unnamed_put(op_count) end
+
+---Give those puts ids that derive from their causes. A queue knows such an id only while it has the job.
+---@param op_count integer
+---@param cause string|nil For the puts that `causes` lacks.
+---@param causes table<integer, string>|nil By the ids of their operations.
+---@param canonical fun(queue: holt.Queue, body: string): string For a codec that is written in Lua.
+---@return true|nil is_done Nil if a put has no cause. Then no put gets an id.
+function Draft:name_puts(op_count, cause, causes, canonical) end
+
 ---Decide the trace context of the last put or push. The commit then makes no span for that job.
 ---@param context string|nil
 function Draft:set_context(context) end
@@ -211,7 +238,7 @@ function Draft:begin(class, node, deadline) end
 ---@param t table
 ---@param handler function As for `xpcall`.
 ---@param body function
----@return "writes"|"checks"|"reads"|"raised" state With "checks" it has no operation, but requires a lease.
+---@return "puts"|"writes"|"checks"|"reads"|"raised" state With "puts" a write is a put. With "checks" it only requires a lease.
 ---@return any raised
 function Draft:run(t, handler, body) end
 

@@ -82,9 +82,12 @@ function Txn:push(queue, ...) end
 
 ---Add a job to a queue, as `queue:put` does. This transaction does not see the job. The commit fills the returned table; for a duplicate,
 ---it names the earlier job.
+---
+---Beside `t:ack`, and in `w:txn` or `collect`, a job without `id` gets an id that derives from the acknowledged job or entry, or from the
+---step. So it keeps its `unique_key` after a restore.
 ---@param queue holt.Queue
 ---@param item any
----@param options? holt.PutOptions
+---@param options? holt.PutOptions|{ entry?: holt.Entry } `entry`: in a journal's batch, the entry that causes this job.
 ---@return { id?: string, number?: integer, is_duplicate?: boolean } receipt
 function Txn:put(queue, item, options) end
 

@@ -288,7 +288,7 @@ function Workflow:close(options) end
 ---@param workflow holt.Workflow
 ---@param id string
 ---@param input? any
----@param options? holt.StartOptions
+---@param options? holt.StartOptions|{ entry?: holt.Entry } `entry`: in a journal's batch, the entry from which the run's keys derive.
 ---@return boolean
 function Txn:start(workflow, id, input, options) end
 

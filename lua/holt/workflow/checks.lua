@@ -12,8 +12,8 @@ local M = {}
 local NAME_MAX = 200
 local JOB = fields.by_name(fields.JOB)
 local PUT_RULES = { delay = JOB.delay, at = JOB.at, priority = JOB.priority, key = JOB.key, tenant = JOB.tenant }
-local TXN_START_RULES = tables.merged(PUT_RULES, { key_seed = { "string" } })
-local START_RULES = tables.merged(TXN_START_RULES, { timeout = { "seconds" } })
+local TXN_START_RULES = tables.merged(PUT_RULES, { key_seed = { "string" }, entry = { "table" } })
+local START_RULES = tables.merged(PUT_RULES, { key_seed = { "string" }, timeout = { "seconds" } })
 
 M.PUT_RULES, M.NEW_ID_MAX = PUT_RULES, 255
 

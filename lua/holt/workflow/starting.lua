@@ -1,10 +1,10 @@
 --- Starting runs, alone or in a transaction.
 -- @module holt.workflow.starting
-local acks = require("holt.journal.acks")
 local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
 local keys = require("holt.workflow.store.keys")
 local object = require("holt.objects.object")
+local objects = require("holt.objects.txn.objects")
 local producer = require("holt.workflow.store.producer")
 local quota = require("holt.cluster.quota")
 local signalling = require("holt.workflow.signalling")
@@ -138,10 +138,10 @@ function Workflow.internal.start_alone(self, id, input, opts, parent)
 end
 
 ---@param self holt.workflow.Handle
----@param t holt.Txn
+---@param t any
 ---@param id string
 ---@param input any
----@param opts holt.StartOptions|nil
+---@param opts holt.StartOptions|{ entry?: holt.Entry }|nil
 ---@param parent string|nil A trace context.
 ---@return boolean
 function Workflow.internal.start(self, t, id, input, opts, parent)
@@ -156,15 +156,24 @@ function Workflow.internal.start(self, t, id, input, opts, parent)
   head.trace = spans.start_in(t, parent, self.name, id, opts.tenant)
   if opts.key_seed then
     head.seed = keys.seed_of_option(self.store.name, opts.key_seed)
-    store.start(t, self.store, id, head, opts)
-    return true
+  else
+    head.seed = keys.seed_in(t, self.store.name, id)
   end
-  head.seed = keys.seed_in(t, self.store.name, id)
   store.start(t, self.store, id, head, opts)
-  acks.when_acknowledged(t, function(delivery)
-    local runs, key = self.store.runs, store.head_key(id)
-    t:set(runs, key, tables.merged(t:get(runs, key), { seed = keys.seed_of_entry(delivery, self.store.name, id) }))
-  end)
+
+  local run = { entry = opts.entry } ---@type holt.FollowUpRun
+  if not head.seed then
+    function run.set_cause(cause)
+      local runs, key = self.store.runs, store.head_key(id)
+      local seeded = tables.merged(t:get(runs, key), { seed = keys.seed_of_cause(cause, self.store.name, id) })
+      local draft, place = objects.enter(t, runs, "set", objects.KEYED)
+      draft:rewrite(place, runs[1], key, seeded)
+    end
+  end
+  if run.entry or run.set_cause then
+    t.started_runs = t.started_runs or {}
+    table.insert(t.started_runs, run)
+  end
   return true
 end
 

@@ -43,6 +43,27 @@ function steps.job()
   assert(assert(queue:reserve()):ack())
 end
 
+---@param target holt.Queue|nil The transaction puts a job into this queue.
+local function ack_in_txn(target)
+  left = left - 1
+  assert(queue:put(BODY))
+  local job = assert(queue:reserve())
+  assert(node:txn(function(t)
+    if target then
+      t:put(target, BODY)
+    end
+    t:ack(job)
+  end))
+end
+
+steps["txn-ack"] = ack_in_txn
+
+local follow_ups
+steps["txn-ack-put"] = function()
+  follow_ups = follow_ups or node:queue("follow-ups")
+  ack_in_txn(follow_ups)
+end
+
 local workers
 function steps.work()
   left = left - 1

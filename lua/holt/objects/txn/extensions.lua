@@ -29,6 +29,23 @@ function M.register_ack(field, module)
   acknowledgers[#acknowledgers + 1] = { field = field, module = module }
 end
 
+local puts_module ---@type string
+local puts ---@type table|nil
+
+---@param module string It has the function `conclude(t, body)`.
+function M.register_puts(module)
+  puts_module = module
+end
+
+---Finish the puts of a body that has returned, while `t` is still open. This may abort the transaction.
+---@param t holt.TxnRun
+---@param body function
+---@return string|nil misuse The error to raise.
+function M.conclude_puts(t, body)
+  puts = puts or require(puts_module)
+  return puts.conclude(t, body)
+end
+
 local tracer_module ---@type string
 local tracer ---@type table|nil
 

@@ -2,9 +2,10 @@
 --
 -- The time of its start tells a run from others with its id. A run that another run starts has a *seed* instead, which comes from the
 -- key of the starting call. So it has the same keys if it is started again after a restore. The same goes for a run whose transaction
--- acknowledges an entry of a journal. The option `key_seed` of a start overrides all of these.
+-- acknowledges a job, or an entry of a journal. The option `key_seed` of a start overrides all of these.
 -- @module holt.workflow.store.keys
 local core = require("holt.core")
+local follow_ups = require("holt.jobs.follow_ups")
 
 local M = {}
 
@@ -79,13 +80,24 @@ function M.seed_in(t, workflow, id)
   return call and hash(string.pack("<zzzz", M.of_step(call.run, call.name), call.item_id or "", workflow, id))
 end
 
----The seed of a run whose transaction acknowledges an entry.
----@param delivery string It names the entry and the group.
+---Give ids to the jobs that the function of that call has put without one. They derive from the call's key.
+---@param t any
+---@param op_count integer The number of operations that the transaction had before that function.
+---@param item? string|integer What tells the item that `w:each` collects from the others.
+function M.name_puts(t, op_count, item)
+  local call = t.workflow_call
+  if t.draft:has_unnamed_put(op_count) then
+    follow_ups.name_puts(t.draft, op_count, string.pack("<zzz", M.of_step(call.run, call.name), type(item), item or ""))
+  end
+end
+
+---The seed of a run whose transaction acknowledges a job or an entry.
+---@param cause string See holt.jobs.follow_ups.
 ---@param workflow string
 ---@param id string
 ---@return string
-function M.seed_of_entry(delivery, workflow, id)
-  return hash(string.pack("<s4zz", delivery, workflow, id))
+function M.seed_of_cause(cause, workflow, id)
+  return hash(string.pack("<s4zz", cause, workflow, id))
 end
 
 return M

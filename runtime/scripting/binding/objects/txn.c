@@ -338,6 +338,21 @@ static int l_set(lua_State *L) {
   return 0;
 }
 
+/* rewrite(place, box, key, value) */
+static int l_rewrite(lua_State *L) {
+  struct lua_draft *self = holt__txn_check(L);
+  struct draft *draft = &self->draft;
+  uint8_t object = check_place(L, self);
+  const struct lua_object *codecs = holt__check_object(L, 3);
+  struct draft_span value = holt__draft_keep(draft, holt__txn_encode(L, self, codecs, 5, false));
+  struct holt_buf key = holt__txn_encode(L, self, codecs, 4, true);
+  const struct holt_item *written = holt_tree_get(holt__draft_writes(draft, object), key);
+  luaL_argcheck(L, written != NULL, 4, "internal error: the transaction has not set the key");
+  draft->ops[written->revision - 1].value = value;
+  set_note(L, OP_NOTES, (size_t)written->revision, 5);
+  return 0;
+}
+
 /* keep_ttl(): the last operation, which sets an entry that exists, leaves its expiry */
 static int l_keep_ttl(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
@@ -410,7 +425,7 @@ struct draft_op *holt__txn_put(lua_State *L, struct lua_draft *self, uint8_t obj
   struct draft_op *op = add_op(L, self, object, type);
   op->value = value;
   set_note(L, OP_NOTES, op->id, lua_gettop(L));
-  self->has_receipts = true;
+  self->has_receipts = self->has_put = true;
   return op;
 }
 
@@ -496,6 +511,7 @@ const luaL_Reg holt__txn_building[] = {{"enter", l_enter},
                                        {"find", l_find},
                                        {"writes", l_writes},
                                        {"set", l_set},
+                                       {"rewrite", l_rewrite},
                                        {"keep_ttl", l_keep_ttl},
                                        {"remove", l_remove},
                                        {"operate", l_operate},

@@ -1,4 +1,4 @@
-/* txn.h - the draft of a transaction as Lua holds it; for txn.c, txn_run.c and txn_methods.c.
+/* txn.h - the draft of a transaction as Lua holds it; for txn.c and the files txn_*.c.
  *
  * The userdata owns all memory, so a codec may raise at any point. A codec may also use the draft, so no
  * pointer into its lists is held across one. A value of Lua that belongs to an object, a condition or an
@@ -21,7 +21,7 @@ struct lua_draft {
   unsigned reset_count;
   bool is_in_body;
   bool is_too_large; /* The body has passed the limit of a command, so nothing of it may be sent. */
-  bool has_lease, has_receipts;
+  bool has_lease, has_receipts, has_put;
   bool is_remote;           /* Its node is a client, whose reads wait. */
   bool has_noted_condition; /* An expectation is one. */
 };
@@ -58,5 +58,10 @@ void holt__txn_remove(lua_State *L, struct lua_draft *self, uint8_t object, stru
 
 /* txn_methods.c */
 int holt__l_txn_method(lua_State *L);
+
+/* txn_ids.c */
+int holt__l_txn_name_puts(lua_State *L);
+int holt__l_txn_has_unnamed_put(lua_State *L);
+int holt__l_is_key_reusable(lua_State *L);
 
 #endif /* HOLT_BINDING_OBJECTS_TXN_H */

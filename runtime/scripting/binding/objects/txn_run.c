@@ -55,7 +55,7 @@ static int l_reset(lua_State *L) {
   clear_notes(L, CONDITION_NOTES, self->draft.condition_count);
   clear_notes(L, OP_NOTES, self->draft.op_count);
   self->reset_count++;
-  self->has_lease = self->has_receipts = false;
+  self->has_lease = self->has_receipts = self->has_put = false;
   lua_pushboolean(L, holt__draft_reset(&self->draft));
   return 1;
 }
@@ -117,6 +117,10 @@ static int end_body(lua_State *L, int status, lua_KContext context) {
     lua_setfield(L, 3, "n");
     lua_setfield(L, 2, "results");
   }
+  if (self->has_put) {
+    lua_pushliteral(L, "puts");
+    return 1;
+  }
   if (self->draft.op_count > 0)
     lua_pushliteral(L, "writes");
   else
@@ -124,7 +128,7 @@ static int end_body(lua_State *L, int status, lua_KContext context) {
   return 1;
 }
 
-/* run(t, handler, body) -> "writes" | "checks" | "reads" | "raised", error */
+/* run(t, handler, body) -> "puts" | "writes" | "checks" | "reads" | "raised", error */
 static int l_run(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
   lua_settop(L, 4);
@@ -245,9 +249,16 @@ void holt__binding_txn(lua_State *L) {
   static const luaL_Reg functions[] = {{"draft_new", l_draft_new},
                                        {"txn_confirm", l_confirm},
                                        {"txn_method", holt__l_txn_method},
+                                       {"is_key_reusable", holt__l_is_key_reusable},
                                        {NULL, NULL}};
-  static const luaL_Reg methods[] = {{"reset", l_reset},   {"begin", l_begin},   {"run", l_run},
-                                     {"submit", l_submit}, {"settle", l_settle}, {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"reset", l_reset},
+                                     {"begin", l_begin},
+                                     {"run", l_run},
+                                     {"submit", l_submit},
+                                     {"settle", l_settle},
+                                     {"name_puts", holt__l_txn_name_puts},
+                                     {"has_unnamed_put", holt__l_txn_has_unnamed_put},
+                                     {NULL, NULL}};
   holt__object_functions(L, functions);
   luaL_newmetatable(L, DRAFT);
   holt_lua_set_finalizer(L, l_gc);

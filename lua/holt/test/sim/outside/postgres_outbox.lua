@@ -37,7 +37,7 @@ end
 ---@return holt.test.sim.OutboxRow
 function Outbox:draft(columns)
   self.serial = self.serial + 1
-  local id = ("%08x-0000-4000-8000-%012x"):format(self.service.random(0, 0xFFFFFFFF), self.serial)
+  local id = ("%08x-401f-8000-8000-%012x"):format(self.service.random(0, 0xFFFFFFFF), self.serial)
   return tables.merged(columns, { id = id, serial = self.serial, created = self:now() })
 end
 

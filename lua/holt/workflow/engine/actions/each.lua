@@ -121,10 +121,13 @@ local function collect(t, run, call, item)
     may_have_run = item.may_have_run }
   outcome.item, outcome.result = store.unpack(item.input), store.unpack(item.value)
   keys.note_caller(t, run, call.name, item.id)
+  local op_count = (t --[[@as holt.TxnRun]]).draft:op_count()
   local ok, why = call.options.collect(t, outcome)
   if ok == nil and why ~= nil then
     t:abort(why)
   end
+  local has_own_id = call.options.id and not item.is_taken
+  keys.name_puts(t, op_count, has_own_id and item.id or item.index)
 end
 
 --- Items that begin ---------------------------------------------------------------------------------------------------

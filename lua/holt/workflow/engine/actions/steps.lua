@@ -185,6 +185,7 @@ local function call_txn(run, call, record)
     if outcome ~= "done" then
       t:abort(why)
     end
+    keys.name_puts(t, op_count)
     writes.write(t, run, call, record)
   end)
   if ok then
