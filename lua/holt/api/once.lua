@@ -76,13 +76,15 @@ end
 ---@param t any
 ---@param answer table
 ---@param field? string A list of `false` in the answer. The commit turns an item to `true` if it refuses the operation with that index.
+---A single `false` stands for the first operation.
 local function write_record(call, t, answer, field)
   local key, records, bytes = call.caller.key, records_of(call), record(call, { answer = answer })
   t:set(records, key, bytes, { ttl = call.caller.key_ttl })
   if field then
-    local _, offset = assert(bytes:find(('"%s":['):format(field), #call.caller.fingerprint + 1, true))
+    local _, offset = assert(bytes:find(('"%s":%%[?'):format(field), #call.caller.fingerprint + 1))
+    local count = answer[field] and #answer[field] or 1
     local draft, place = txn_objects.enter(t, records, "set", txn_objects.KEYED)
-    draft:operate(place, NOTE_REFUSALS, nil, "true ", offset, #"false,", #answer[field], key)
+    draft:operate(place, NOTE_REFUSALS, nil, "true ", offset, #"false,", count, key)
   end
 end
 

@@ -53,10 +53,8 @@ local function write_in_txn(call, map, request)
     fail("invalid", "If-None-Match takes only *")
   end
   local lease = lease_of(call, request)
-  local committed, err = once.commit(call, map, { revision = is_set and 0 or nil }, function(t)
-    if request.fence then
-      t:fence(map, request.fence)
-    end
+  local answer = is_set and { revision = 0 } or { was_absent = false }
+  local committed, err = once.commit(call, map, answer, function(t)
     if revision then
       t:expect(map, key, revision)
     end
@@ -68,6 +66,12 @@ local function write_in_txn(call, map, request)
     else
       txn_entries.discard(t --[[@as any]], map, key, function(is_done) call.has_changed_nothing = not is_done end)
     end
+    if request.fence then -- It comes after the write, because `was_absent` tells of the first operation.
+      t:fence(map, request.fence)
+    end
+    if not is_set then
+      return "was_absent"
+    end
   end)
   if err and err.code == "contended" and (revision or request.if_none_match) then
     local entry, unread = map:entry(key, object.OWN_READ)
@@ -76,13 +80,13 @@ local function write_in_txn(call, map, request)
   elseif err and err.code == "fenced" then
     fail("fenced", "map '%s': %s", map.name, (err.message:gsub("^node:txn: ", "")))
   end
-  return { revision = must(committed, err).revision }
+  return { revision = must(committed, err).revision, was_absent = call.has_changed_nothing }
 end
 
 ---Write or remove an entry. A plain write also tells the shell what was there.
 ---@param call holt.api.Call
 ---@param request table
----@return { revision?: integer, is_done?: boolean, old?: any }
+---@return { revision?: integer, is_done?: boolean, was_absent?: boolean, old?: any }
 local function write(call, request)
   local map = call:open("map", request)
   if call.caller.key or request.if_match or request.if_none_match then
@@ -93,7 +97,7 @@ local function write(call, request)
   if request.value == nil then
     local is_done, old = must(map:remove(request.key, opts))
     call.has_changed_nothing = not is_done
-    return { is_done = is_done, old = old }
+    return { is_done = is_done, was_absent = not is_done, old = old }
   end
   local _, old, revision = must(map:set(request.key, request.value, opts))
   return { revision = revision, old = old }
@@ -191,7 +195,7 @@ return {
     audit = "manual",
     summary = "Remove an entry, if there is one.",
     request = schema.object({ name = NAME, key = KEY, fence = schema.FENCE, if_match = IF_MATCH }, "name", "key"),
-    answer = schema.object({}),
+    answer = schema.object({ was_absent = schema.boolean("The map had no such entry.") }),
     run = write,
   },
   map_list = {
