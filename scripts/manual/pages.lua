@@ -617,6 +617,7 @@ end
 -- from the table of operations. An object comes after those that it contains.
 local API_TYPES = {
   { name = "Job", path = "job_get.answer" },
+  { name = "QueueCounts", path = "queue_counts.answer" },
   { name = "QueueOptions", path = "queue_options.answer.properties.options" },
   { name = "QueueSettings", path = "queue_options.answer" },
   { name = "FleetClient", path = "fleet_list.answer.properties.clients.items" },

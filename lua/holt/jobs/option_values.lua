@@ -12,6 +12,7 @@ local SLACK = core.constants.job.rate_slack_ms / 1000
 local NAME_MAX, RATE_MAX = 255, 0xFFFFFFFF
 local TAGGED_VERSION = 8 -- The options from this version on share one operation: see runtime/objects/jobs/format/forms.c.
 local TAGGED_PAGE = 1
+local DIGESTS_BYTES = 44 -- HOLT_DIGESTS_BYTES, of one page
 
 ---By the names that the options have in C. Times are milliseconds, and rates are jobs in a thousand seconds. False removes an option.
 ---@alias holt.QueueValues table<string, any>
@@ -201,11 +202,15 @@ function M.declarations(operation, subject, ...)
 end
 
 ---The operations that declare the options of a script, the oldest first.
+---A declaration without options would store nothing. An import of no digests creates the queue instead, and changes no option.
 ---@param values holt.QueueValues
 ---@param node_name string
 ---@param is_member boolean|nil
 ---@return holt.QueueStep[]
 function M.declaration(values, node_name, is_member)
+  if not next(values) then
+    return M.declarations(core.declare_back_operation, ("\0"):rep(DIGESTS_BYTES))
+  end
   local untagged = {}
   local tagged = {}
   for _, option in ipairs(M.STORED) do

@@ -42,6 +42,14 @@ local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while it waits for 
 ---@field has_doubted_export? boolean A warning has said that an export may lack `own`.
 ---@field has_remember? boolean The options that were last read have it.
 
+---The options that a script or another program names for a queue.
+---@class holt.QueueDeclaration
+---@field values holt.QueueValues
+---@field by string The name under which the cluster remembers them.
+---@field is_member? boolean
+---@field subject string Who declares them, in the words of the log.
+---@field timeout number
+
 --- The policy ---------------------------------------------------------------------------------------------------------
 
 ---@param queue holt.Queue
@@ -179,13 +187,13 @@ local function write(queue, steps, deadline, fence)
   end, nil, ok, err)
 end
 
----The options of the handle that the queue lacks, or has with another value.
----@param queue holt.Queue
+---Those of the wanted options that the queue lacks, or has with another value.
+---@param wanted holt.QueueValues
 ---@param figures { settings?: holt.QueueValues }
 ---@return holt.QueueValues
-local function differences(queue, figures)
+local function differences(wanted, figures)
   local stored, changes = figures.settings or {}, {}
-  for name, value in pairs(queue.settings.own) do
+  for name, value in pairs(wanted) do
     if stored[name] ~= value then
       changes[name] = value
     end
@@ -193,14 +201,18 @@ local function differences(queue, figures)
   return changes
 end
 
----Declare the options of the handle in one command. Its first operation is left out if it would change nothing.
+---Send a declaration in one command. Its first operation is left out if it would change nothing.
 ---@param queue holt.Queue
+---@param declaration holt.QueueDeclaration
 ---@return boolean|nil ok
 ---@return any err
-local function declare(queue)
+local function declare(queue, declaration)
   local node = queue.node
-  local steps = values.declaration(queue.settings.own, node.name, (node.backend.holds_state(node)))
-  local is_declared, problem = node.backend.has_declaration(queue, table.unpack(steps[1].args, 2))
+  local steps = values.declaration(declaration.values, declaration.by, declaration.is_member)
+  local is_declared, problem = queue.settings.stamp ~= 0, nil
+  if next(declaration.values) then
+    is_declared, problem = node.backend.has_declaration(queue, table.unpack(steps[1].args, 2))
+  end
   if problem then
     return nil, problem
   elseif is_declared then
@@ -209,7 +221,7 @@ local function declare(queue)
   if not steps[1] then
     return true
   end
-  local ok, err = object.submit(node, core.now() + queue.timeout, false, { queue[1] }, command_of(queue, steps))
+  local ok, err = object.submit(node, core.now() + declaration.timeout, false, { queue[1] }, command_of(queue, steps))
   return ok, not ok and err or nil
 end
 
@@ -226,23 +238,25 @@ end
 
 ---Log the stored values that a declaration has replaced, and those that it has left.
 ---@param queue holt.Queue
+---@param declaration holt.QueueDeclaration
 ---@param before holt.QueueFigures
-local function tell_overridden(queue, before)
+local function tell_overridden(queue, declaration, before)
   local figures = M.learn(queue)
   if not figures then
     return
   end
-  local kept, stored, replaced = differences(queue, figures), before.settings or {}, {}
-  for _, name in ipairs(lists.keys(differences(queue, before))) do
+  local wanted = declaration.values
+  local kept, stored, replaced = differences(wanted, figures), before.settings or {}, {}
+  for _, name in ipairs(lists.keys(differences(wanted, before))) do
     if stored[name] ~= nil and kept[name] == nil then
       local option = assert(lists.find_by(values.STORED, "stored", name))
-      local old, new = values.shown(option, stored[name]), values.shown(option, queue.settings.own[name])
+      local old, new = values.shown(option, stored[name]), values.shown(option, wanted[name])
       replaced[#replaced + 1] = ("%s from %s to %s"):format(name, old, new)
     end
   end
   if replaced[1] then
-    local text = "%s: queue '%s': this script changes options that an operator or an earlier script has stored: %s"
-    core.log("warn", text:format(queue.node.name, queue.name, table.concat(replaced, ", ")))
+    local text = "%s: queue '%s': %s changes options that an operator or an earlier script has stored: %s"
+    core.log("warn", text:format(queue.node.name, queue.name, declaration.subject, table.concat(replaced, ", ")))
   end
   local names = lists.keys(kept)
   if names[1] then
@@ -251,11 +265,13 @@ local function tell_overridden(queue, before)
   end
 end
 
+---Store those options of a declaration that have changed since the last one, and log what that overrides.
 ---@param queue holt.Queue
+---@param declaration holt.QueueDeclaration
 ---@return boolean|nil
 ---@return holt.Error? err
-local function store_own(queue)
-  local ok, problem = core.cluster_wait(queue.node, "barrier", queue.timeout)
+function M.store_declared(queue, declaration)
+  local ok, problem = core.cluster_wait(queue.node, "barrier", declaration.timeout)
   if not ok then
     return nil, problem
   end
@@ -263,17 +279,26 @@ local function store_own(queue)
   if not figures then
     return nil, err
   end
-  local changes = differences(queue, figures)
-  ok, err = declare(queue)
+  local changes = differences(declaration.values, figures)
+  ok, err = declare(queue, declaration)
   local code = err and err.code
   if not next(changes) and (code == "denied" or code == "full") then -- The queue has these options already.
     return true
   end
   if ok and next(changes) then
-    tell_overridden(queue, figures)
+    tell_overridden(queue, declaration, figures)
     warn_of_denied_letters(queue, changes)
   end
   return ok, err
+end
+
+---@param queue holt.Queue
+---@return boolean|nil
+---@return holt.Error? err
+local function store_own(queue)
+  local node = queue.node
+  return M.store_declared(queue, { values = queue.settings.own, by = node.name, is_member = node.backend.holds_state(node),
+    subject = "this script", timeout = queue.timeout })
 end
 
 local has_abandoned = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, true> Each node warns once.
@@ -286,7 +311,7 @@ function M.abandon(queue)
     return
   end
   settings.is_storing = false
-  local may_differ = next(differences(queue, { settings = settings.stored })) ~= nil
+  local may_differ = next(differences(settings.own, { settings = settings.stored })) ~= nil
   if may_differ and not owners.of(queue.name) and not has_abandoned[queue.node] then
     has_abandoned[queue.node] = true
     local text = "%s: queue '%s': its options may not have been stored; call queue:ready() before closing or exiting"
@@ -370,7 +395,7 @@ end
 ---@param export { settings?: holt.StoredQueueOptions, declared?: string }
 function M.add_own(queue, export)
   local stored = values.of(export.settings or {})
-  local changes = differences(queue, { settings = stored })
+  local changes = differences(queue.settings.own, { settings = stored })
   if not next(changes) then
     return
   elseif not export.declared then

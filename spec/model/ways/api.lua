@@ -159,6 +159,8 @@ form("result", "job_results", function(s) return post("queues", "results", s, { 
   local found = { id = s.id, state = o.state, result = o.result, error = o.why, reason = o.reason }
   return ok({ results = { with(found, "result error reason") } })
 end)
+form("counts", "queue_counts", function(s) return { "GET", ("/queues/%s/counts"):format(s.name), { stale = s.is_local } } end,
+  function(o) return ok(o) end, { needs_object = true })
 form("jobs", "job_list", function(s)
   return { "GET", ("/queues/%s/jobs"):format(s.name), { state = s.state, count = s.limit, stale = s.is_local } }
 end, function(o) return ok({ jobs = list(o.jobs, info), has_more = o.has_more }) end, { needs_object = true })

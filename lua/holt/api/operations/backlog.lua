@@ -45,6 +45,22 @@ local JOB = schema.object(tables.merged(SHOWN, {
   tracestate = schema.text(""),
   behind = schema.bytes("After a promote: the earlier job of its key that still blocks it."),
 }), "id", "number", "queue", "state", "body", "priority", "attempts")
+local TIMED = schema.object({ count = schema.integer(""), seconds = { type = "number", description = "Their sum." } }, "count", "seconds")
+local COUNTS = schema.object({
+  name = schema.bytes(""), ready = schema.integer(""), leased = schema.integer(""), delayed = schema.integer(""),
+  waiting = schema.integer("Behind an earlier job of their key."), dead = schema.integer("Its dead letters, in any queue."),
+  failing = schema.integer("Jobs whose last attempt failed. Each also counts in its state."),
+  failures = schema.integer("Failed attempts, since this member loaded the queue."),
+  finished = schema.integer("Jobs, since this member started or got a snapshot. So are `waits` and `runs`."), waits = TIMED, runs = TIMED,
+  max_jobs = schema.integer("The stored option."), refusals = schema.integer("The writes that `max_jobs` has refused."),
+  unattended = { type = "number", description = "Seconds for which jobs have been ready, while no worker took or held one." },
+  idle_workers = schema.integer("Workers that wait for a job at this member or its clients."),
+  oldest = { type = "number", description = "The highest `age` of a job; 0 if there is none." },
+  oldest_ready = { type = "number", description = "In the queue of a workflow: the longest time for which a run has been ready." },
+  last_error = schema.bytes("Why the last failed attempt failed."), is_paused = schema.boolean(""),
+  resumes_in = { type = "number", description = "Seconds until a pause ends by itself." },
+  paused_tenants = schema.list("Up to 20 of them.", schema.bytes("")), paused_tenant_count = schema.integer(""),
+}, "name", "ready", "leased", "delayed", "waiting", "dead", "failing", "failures", "oldest", "is_paused")
 
 ---@param call holt.api.Call
 ---@param name string The queue whose dead letters are searched.
@@ -177,15 +193,24 @@ end
 ---@param request table
 ---@return holt.JobCounts
 local function count_queue(call, request)
-  local is_found, found = pcall(call.find, call, request, QUEUE)
-  if not is_found and (found.code == "not_found" or found.code == "wrong_kind") then
-    fail("not_found", "there is no queue '%s'", request.name)
-  elseif not is_found then
-    error(found, 0)
-  end
-  local counts = must(found:counts(call:reading(request)))
-  counts.name, counts.idle_workers = found.name, call.node.backend.idle_workers(call.node, found.name)
+  local queue = call:find(request, QUEUE)
+  local counts = must(queue:counts(call:reading(request)))
+  counts.name, counts.idle_workers = queue.name, call.node.backend.idle_workers(call.node, queue.name)
   return counts
+end
+
+---The list with only the queue that the request names.
+---@param call holt.api.Call
+---@param request table
+---@return holt.JobCounts[]
+local function list_one_queue(call, request)
+  local is_found, found = pcall(count_queue, call, request)
+  if is_found then
+    return { found }
+  elseif found.code == "not_found" or found.code == "wrong_kind" then
+    fail("not_found", "there is no queue '%s'", request.name)
+  end
+  error(found, 0)
 end
 
 ---All rights are checked before the first letter moves. A letter of another origin that arrives meanwhile stays.
@@ -301,8 +326,23 @@ return {
     summary = "The jobs of each queue, or of one: `name`, and what `queue:counts` gives.",
     request = schema.object({ name = NAME, stale = schema.STALE }), answer = {},
     run = function(call, request)
-      return request.name and { count_queue(call, request) } or list_queues(call, request)
+      return request.name and list_one_queue(call, request) or list_queues(call, request)
     end,
+  },
+  queue_list = {
+    route = "GET /v1/queues", rights = { name = "read", listed = "read" },
+    audit = "never",
+    summary = "Count the jobs of each queue that the caller may read, in the order of their names.",
+    request = schema.object({ stale = schema.STALE }), answer = schema.object({ queues = schema.list("", COUNTS) }, "queues"),
+    run = function(call, request)
+      return { queues = list_queues(call, request) }
+    end,
+  },
+  queue_counts = {
+    route = "GET /v1/queues/{name}/counts", rights = { name = "read" }, errors = { "not_found" },
+    audit = "never",
+    summary = "Count the jobs of one queue, by their state.",
+    request = schema.object({ name = NAME, stale = schema.STALE }, "name"), answer = COUNTS, run = count_queue,
   },
   object_queue_peek = {
     method = "queue_peek", verb = "queue peek QUEUE", rights = { name = "read" }, errors = { "not_found" },

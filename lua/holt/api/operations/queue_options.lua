@@ -4,6 +4,7 @@ local calls = require("holt.api.call")
 local fields = require("holt.jobs.fields")
 local json = require("holt.json")
 local must = require("holt.util.must")
+local queue_options = require("holt.jobs.options")
 local schema = require("holt.api.schema")
 local values = require("holt.jobs.option_values")
 
@@ -12,12 +13,19 @@ local TYPES = { seconds = "number", number = "number", integer = "integer", stri
 local NAME = schema.text("The name of the queue.", 255)
 
 ---@param options holt.QueueOption[]
----@param is_change? boolean Each field may also be false.
+---@param use? "declaration"|"change" Both take a number for `backoff`. In a change, each field may also be false.
 ---@return holt.api.Schema
-local function schema_of(options, is_change)
+local function schema_of(options, use)
   return schema.object(fields.by_name(options, function(option)
-    local found = option.parts and schema_of(option.parts, is_change) or { type = TYPES[option[1]], description = option.api }
-    found.type = is_change and { found.type, "boolean" } or found.type
+    local found = option.parts and schema_of(option.parts, use) or { type = TYPES[option[1]], description = option.api }
+    local types = { found.type }
+    if use and option[1] == "seconds|table" then
+      table.insert(types, "number")
+    end
+    if use == "change" then
+      table.insert(types, "boolean")
+    end
+    found.type = types[2] and types or found.type
     return found
   end))
 end
@@ -47,14 +55,32 @@ end
 
 ---@param call holt.api.Call
 ---@param request table
----@return table answer
-local function configure(call, request)
+local function check_options(call, request)
   local problem = values.problem(calls.name_of(request), request.options, true)
   if problem then
     fail("invalid", "%s", problem)
   end
   call:reach("dead_letters", request.options.dead or nil)
+end
+
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function configure(call, request)
+  check_options(call, request)
   must(call:find_queue(request):configure(request.options, { timeout = call.timeout }))
+  return read_back(call, request)
+end
+
+---The declarer's name gets a prefix, because a node may have the name of its host, and its script has a declaration of its own.
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function declare(call, request)
+  check_options(call, request)
+  local queue = call:find(request, { kinds = { "queue" }, any_codec = true, default = "queue" })
+  must(queue_options.store_declared(queue, { values = values.of(request.options), by = "api " .. request.by,
+    subject = ("a program on %q"):format(request.by), timeout = call.timeout or queue.timeout }))
   return read_back(call, request)
 end
 
@@ -91,8 +117,17 @@ return {
     aliases = { "queue_configure_more", "queue_configure_bound" }, errors = { "not_found" },
     audit = "always",
     summary = "Change stored options of a queue, all in one step. `false` removes an option, and options that are not named stay.",
-    request = schema.object({ name = NAME, options = schema_of(fields.OPTIONS, true) }, "name", "options"),
+    request = schema.object({ name = NAME, options = schema_of(fields.OPTIONS, "change") }, "name", "options"),
     answer = STORED, run = configure, doubt = doubt_null,
+  },
+  queue_declare = {
+    route = "POST /v1/queues/{name}/declare", rights = { name = "write", dead_letters = "write" },
+    audit = "always",
+    summary = "Create a queue, and declare options as a script does: a value is stored only if it has changed since the last "
+      .. "declaration. So a program can send this at each start, and an operator's change stays.",
+    request = schema.object({ name = NAME, options = schema_of(fields.OPTIONS, "declaration"),
+      by = schema.text("A name that the program keeps across restarts, such as that of its host.", 64) }, "name", "options", "by"),
+    answer = STORED, run = declare,
   },
   queue_pause = {
     route = "POST /v1/queues/{name}/pause", method = "queue_pause_for", rights = { name = "write" }, errors = { "not_found" },
