@@ -34,6 +34,7 @@ local NO_MODEL = {
   queue_declare = "it depends on earlier declarations, which the model lacks",
   queue_list = "it is about all queues; `queue_counts` gives the same for one",
   schedule_list = "it is about times of day",
+  journal_release = OF_WORKFLOWS,
   outbox_list = OF_OUTBOXES,
   outbox_release = OF_OUTBOXES,
   outbox_resume = OF_OUTBOXES,
