@@ -125,7 +125,9 @@ for _, library in ipairs(CLIENTS) do
 
     for _, name in ipairs(lists.keys(values.refused)) do
       it(name .. " is refused everywhere", function()
-        assert.same(tables.merged(each("put set emit call start signal", "invalid"), { ack = "failed" }), report.ways[name])
+        local is_unrun_work = library == NODE and name == "function"
+        local ack = is_unrun_work and "failed" or "not_kept"
+        assert.same(tables.merged(each("put set emit call start signal", "invalid"), { ack = ack }), report.ways[name])
         assert.same({}, member:eval(("arrived(%q)"):format(name)))
       end)
     end
@@ -390,7 +392,8 @@ end
 
 local function expect_outcomes(report)
   local wanted = each("alone unsampled breaks_start breaks_end from_lua", "secret")
-  wanted = tables.merged(wanted, each("raises gives_up relays odd hangs", "failed"))
+  wanted = tables.merged(wanted, each("raises gives_up relays hangs", "failed"))
+  wanted.odd = "not_kept"
   wanted.run = "go"
   for i = 1, 20 do
     wanted["job" .. i] = "secret"
@@ -502,7 +505,7 @@ describe("with OpenTelemetry, #slow", function()
     assert.same({ library == NODE and "RangeError" or "ValueError", "declined" }, failure_of("process traced", "raises"))
     assert.same({ "failed", "no such account" }, failure_of("process traced", "gives_up"))
     assert.equal("job 7 has failed: postgres db:5432/…", failure_of("process traced", "relays")[2])
-    assert.same({ "failed", "its result is no JSON value" }, failure_of("process traced", "odd"))
+    assert.same({}, failure_of("process traced", "odd"))
     assert.same({ "canceled", "job hangs did not end within 0.3 s (option 'timeout')" }, failure_of("process timed", "hangs"))
     assert.equal("invalid", failure_of("send traced", nil)[1])
     assert.is_nil(holt.json.encode(report.spans):find("secret"))

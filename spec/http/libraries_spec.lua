@@ -83,9 +83,12 @@ for language, driver in pairs(DRIVERS) do
       local found = call("result", "outcomes", ids, { wait = PATIENCE })
       assert.same({ attempts = 1, tenant = "acme", text = "x" }, found[1].value)
       assert.equal(1, found[2].value.attempts)
-      assert.equal("not_kept", found[7].code)
-      for i, words in pairs { [3] = "no such user", [4] = "no answer", [5] = "no JSON value", [6] = "result was refused",
-        [8] = "no JSON value" } do
+      for i, words in pairs { [5] = "convert", [6] = "the member has refused it", [7] = "at most 262144", [8] = "64 bits" } do
+        assert.equal("not_kept", found[i].code)
+        assert.matches("is done, but the result was not kept: .*" .. words, found[i].message)
+      end
+      assert.equal(1, select(2, worker:output():gsub("is done, but the result was not kept", "")))
+      for i, words in pairs { [3] = "no such user", [4] = "no answer" } do
         assert.equal("failed", found[i].code)
         assert.matches(words, found[i].message, 1, true)
         assert.equal(i == 4 and 2 or 1, nodes.n1:eval(("node:queue('outcomes'):get(%q).attempts"):format(ids[i])))
@@ -93,7 +96,7 @@ for language, driver in pairs(DRIVERS) do
       assert.equal(0, (worker:stop()))
     end)
 
-    it("keeps the result of a job that began before `keep`, and fails none for a result that nobody asked for", function()
+    it("keeps the result of a job that began before `keep`, and does not warn of a result that nobody asked for", function()
       local go = test.folder() .. "/go"
       put("late", "plain", { size = 3, ["until"] = go })
       put("late", "odd", { odd = true, ["until"] = go })
@@ -104,9 +107,21 @@ for language, driver in pairs(DRIVERS) do
       test.write("go", "")
       local plain, odd, huge = result("late", "plain", "odd", "huge")
       assert.equal("xxx", plain.value.text)
-      assert.is_nil(odd.code)
-      assert.is_nil(huge.code)
+      assert.same({ "not_kept", "not_kept" }, { odd.code, huge.code })
+      assert.not_matches("not kept", worker:output(), 1, true)
       assert.equal(0, (worker:stop()))
+    end)
+
+    it("leaves a run stuck whose job has a result that cannot be sent, and undoes nothing", function()
+      nodes.n1:eval([[
+        refunds = 0
+        assert(node:workflow("shipping", function(w)
+          w:undo("refund", function() refunds = refunds + 1 end)
+          return w:job("ship", node:queue("parcels"), { odd = true })
+        end):start("r"))]])
+      start("work", "parcels"):wait_output("job shipping/r/ship is done, but the result was not kept")
+      nodes.n1:wait_for("node:workflow('shipping'):get('r').state == 'stuck'")
+      assert.same({ 0, 0 }, { nodes.n1:eval("refunds, left('parcels')") })
     end)
 
     it("puts jobs that come together in few requests, and refuses only the faulty ones", function()
@@ -200,6 +215,7 @@ for language, driver in pairs(DRIVERS) do
         end
         return true]])
       local none = holt.json.array()
+      assert.equal(1100, #call("workflow", "bill", { { "runs", none, {} } })[1].value)
       local answers = call("workflow", "bill", { { "runs", none, { count = 1050 } }, { "page", none, { tenant = "other", count = 1 } },
         { "retry_all", none, { tenant = "acme", skip = "tax" } }, { "cancel_all", none, { tenant = "acme", force = true } },
         { "cancel_all", none, { force = true } } })
@@ -356,6 +372,31 @@ for language, driver in pairs(DRIVERS) do
       second:wait_output("began late")
       assert.matches("within 0.2 s", result("slow", "late").message, 1, true)
       second:wait_output("lost late")
+    end)
+
+    it("stops with an error once hung handlers hold all its places, and not before", function()
+      open("hung", "attempts = 1, timeout = 0.2")
+      put("hung", "first", { sleep = 3600 })
+      local worker = start("work", "hung", { workers = 2, drain = 0.1 })
+      worker:wait_output("job first did not end")
+      nodes.n1:eval("assert(node:queue('hung'):put({ sleep = 3600 }, { id = 'second', delay = 0.5 }))")
+      worker:wait_output("began second")
+      put("hung", "third", { size = 0 })
+      worker:wait_output('"timeout".*2 of 2 `workers`.*%(job first, job second%)')
+      assert.equal("ready", nodes.n1:eval("node:queue('hung'):get('third').state"))
+      if language == "Python" then
+        assert.matches("The handler of job second is at:.*time.sleep", worker:output())
+      end
+    end)
+
+    it("goes on when a handler ends soon after its timeout", function()
+      open("tardy", "attempts = 1, timeout = 0.2")
+      put("tardy", "slow", { sleep = 0.7 })
+      put("tardy", "next", { size = 0 })
+      local worker = start("work", "tardy", { drain = 600 })
+      worker:wait_output("job slow did not end")
+      worker:wait_output("began next")
+      assert.not_matches("are held", worker:output(), 1, true)
     end)
 
     it("hears of a cancel long before a renewal, and frees the job's key when its handler has ended", function()

@@ -52,6 +52,15 @@ export type Subscriber = {
     node: string;
     meta?: any;
 };
+/**
+ * `job` is the job's id.
+ */
+export type LogDetails = {
+    queue?: string;
+    job?: string;
+    error?: unknown;
+};
+export type Log = (message: string, details: LogDetails) => void;
 export class Queue {
     /** @param {Client} client @param {string} name */
     constructor(client: Client, name: string);
@@ -113,12 +122,45 @@ export type WorkOptions = {
 };
 /** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
 export class Worker {
-    /** @param {(job: Job) => unknown} handler @param {Settings} settings */
-    constructor(handler: (job: Job) => unknown, settings: Settings, textKeys?: boolean);
+    /** @param {(job: Job) => unknown} handler @param {Settings} settings @param {boolean} textKeys @param {Log} log */
+    constructor(handler: (job: Job) => unknown, settings: Settings, textKeys: boolean, log: Log);
     /** Take no more jobs, give the handlers `drain` seconds, and give the other jobs back without spending an attempt. */
     close(): Promise<void>;
-    /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
+    /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token or hung handlers. */
     wait(): Promise<void>;
+}
+/**
+ * What a handler gets.
+ * @template [Body=any]
+ */
+export class Job<Body = any> {
+    /** @param {Reserved} fields */
+    constructor(fields: Reserved);
+    id: string;
+    uniqueKey: string;
+    /** @type {Body} */
+    body: Body;
+    key: string | undefined;
+    tenant: string | undefined;
+    attempts: number;
+    fence: number;
+    error: string | undefined;
+    /** It throws, so that no request goes out without a key. @deprecated Use `uniqueKey`. @returns {never} */
+    get idempotencyKey(): never;
+    /** It aborts when the job has been taken from the handler, whose outcome then means nothing. @returns {AbortSignal} */
+    get signal(): AbortSignal;
+    /** When the handler has ended, the job waits so long and comes again. No attempt is spent. @param {number} seconds */
+    snooze(seconds: number): void;
+    /**
+     * When the handler has ended, this attempt has failed. The next one, if any is left, comes after `delay` seconds or the queue's backoff.
+     * @param {{ error?: unknown, delay?: number }} [options]
+     */
+    nack(options?: {
+        error?: unknown;
+        delay?: number;
+    }): void;
+    /** When the handler has ended, the job becomes a dead letter, whatever attempts it has left. @param {unknown} why */
+    fail(why: unknown): void;
 }
 export type Reserved = {
     lease: string;
@@ -145,31 +187,6 @@ export type Settings = {
     name: string;
     signals: boolean;
 };
-/**
- * What a handler gets.
- * @template [Body=any]
- */
-export class Job<Body = any> {
-    /** @param {Reserved} fields */
-    constructor(fields: Reserved);
-    id: string;
-    uniqueKey: string;
-    /** @type {Body} */
-    body: Body;
-    key: string | undefined;
-    tenant: string | undefined;
-    attempts: number;
-    fence: number;
-    error: string | undefined;
-    /** It throws, so that no request goes out without a key. @deprecated Use `uniqueKey`. @returns {never} */
-    get idempotencyKey(): never;
-    /** It aborts when the job has been taken from the handler, whose outcome then means nothing. @returns {AbortSignal} */
-    get signal(): AbortSignal;
-    /** When the handler has ended, the job waits so long and comes again. No attempt is spent. @param {number} seconds */
-    snooze(seconds: number): void;
-    /** When the handler has ended, the job becomes a dead letter, whatever attempts it has left. @param {unknown} why */
-    fail(why: unknown): void;
-}
 /** The runs of a workflow, whose function is written in Lua. A call for an unknown run throws "not_found", except `get`. */
 export class Workflow {
     /** @param {Client} client @param {string} name */
@@ -245,7 +262,7 @@ export class Workflow {
     /** A run with its steps, or null. @param {string} id @returns {Promise<Run | null>} */
     get(id: string): Promise<Run | null>;
     /**
-     * The first 100 or `count` open runs, or those of one state and tenant. `prefix` selects by id, `since` and `before` by the end.
+     * All open runs, or those of one state and tenant; at most `count`. `prefix` selects by id, `since` and `before` by the end.
      * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
      *   count?: number }} [options] @returns {Promise<RunSummary[]>}
      */
@@ -411,6 +428,10 @@ export type ClientOptions = {
      * A table with numbers or booleans as keys arrives as an object, not as a Map. Default: false.
      */
     textKeys?: boolean | undefined;
+    /**
+     * It gets the library's warnings. Default: the time and the message go to `console.error`.
+     */
+    log?: Log | undefined;
 };
 /**
  * Run a node with the API at a free port, and return it when it is ready. Throws "not_found", "failed" or "timeout".

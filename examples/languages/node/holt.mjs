@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 
 // src/errors.mjs
-import { inspect } from "node:util";
+import { inspect, types } from "node:util";
 var HoltError = class extends Error {
   /**
    * @param {string} code One of holt's error codes, or "failed" for a job or run.
@@ -29,9 +29,12 @@ Object.defineProperty(HoltError, Symbol.hasInstance, {
     return Function.prototype[Symbol.hasInstance].call(this, value);
   }
 });
+var isError = (value) => value instanceof Error || types.isNativeError(value);
+var isPromise = (value) => typeof value?.then === "function";
 function checkOptions(options, names) {
-  if (typeof options !== "object" || options === null) {
-    throw new HoltError("invalid", `the options are an object, not ${inspect(options)}; there are: ${names.join(", ")}`);
+  if (typeof options !== "object" || options === null || isPromise(options) || isError(options)) {
+    const given = isError(options) ? "an Error" : inspect(options);
+    throw new HoltError("invalid", `the options are an object, not ${given}; there are: ${names.join(", ")}`);
   }
   const unknown = Object.keys(options).find((name) => !names.includes(name));
   if (unknown) throw new HoltError("invalid", `there is no option '${unknown}'; there are: ${names.join(", ")}`);
@@ -599,7 +602,7 @@ function beginProcess(queue, job) {
 function pathOf(kind, name) {
   const hasNoText = typeof name === "object" && /^\[object \w+\]$/.test(String(name));
   const isMissing = name == null || Number.isNaN(name);
-  if (isMissing || hasNoText || typeof name === "function") {
+  if (isMissing || hasNoText || isError(name) || typeof name === "function") {
     throw new HoltError("invalid", `the name of ${kind === "emitter" ? "an" : "a"} ${kind} is a text, not ${inspect2(name, { depth: -1 })}`);
   }
   return `/${kind}s/${encodeURIComponent(name)}`;
@@ -710,7 +713,25 @@ var Emitter = class {
 };
 
 // src/encode.mjs
-import { inspect as inspect3, types } from "node:util";
+import { inspect as inspect3, types as types2 } from "node:util";
+
+// src/log.mjs
+function logToConsole(message, { error }) {
+  const isQuoted = error instanceof HoltError && message.includes(error.message);
+  const causes = error === void 0 || isQuoted ? [] : [error];
+  console.error("%s %s", (/* @__PURE__ */ new Date()).toISOString(), message, ...causes);
+}
+async function warn(log, text, details) {
+  const message = details.queue === void 0 ? `holt: ${text}` : `holt: queue '${details.queue}': ${text}`;
+  try {
+    await log(message, details);
+  } catch (error) {
+    logToConsole(message, details);
+    logToConsole("holt: the option `log` has failed", { error });
+  }
+}
+
+// src/encode.mjs
 var DEPTH_MAX = 200;
 var FIELDS_WITH_TWINS = /* @__PURE__ */ new Set(["body", "input", "payload", "results", "value", "values"]);
 var unfit = (value, advice) => new HoltError("invalid", `holt cannot carry ${inspect3(value, { depth: 0 }).slice(0, 200)}; ${advice}`);
@@ -736,7 +757,7 @@ function floatText(number) {
   return number === 0 ? "-0.0" : number.toExponential();
 }
 function identityOf(key) {
-  if (typeof key === "string" || types.isUint8Array(key)) return Buffer.from(key).toString("latin1");
+  if (typeof key === "string" || types2.isUint8Array(key)) return Buffer.from(key).toString("latin1");
   return typeof key === "number" && Number.isInteger(key) ? BigInt(key) : key;
 }
 function checkKeys(map) {
@@ -744,28 +765,34 @@ function checkKeys(map) {
   if (keys.size < map.size) throw unfit(map, "two of its keys are the same number or the same bytes");
   if ([null, void 0, NaN].some((key) => keys.has(key))) throw unfit(map, "a key cannot be null, undefined or NaN");
 }
-var warnedKinds = /* @__PURE__ */ new Set();
+var warnedKinds = /* @__PURE__ */ new WeakMap();
 var kindOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
-function warnOfLoss(value) {
+function warnOfLoss(value, log, details) {
   const kind = kindOf(value);
-  if (warnedKinds.has(kind)) return;
-  warnedKinds.add(kind);
-  console.error(`holt: a value of type ${kind} is sent as JSON.stringify writes it, which loses content; convert it to plain data`);
+  const kinds = warnedKinds.get(log) ?? /* @__PURE__ */ new Set();
+  if (kinds.has(kind)) return;
+  warnedKinds.set(log, kinds.add(kind));
+  warn(log, `a value of type ${kind} is sent as JSON.stringify writes it, which loses content; convert it to plain data`, details);
+}
+function refusePromiseOrError(value) {
+  if (isPromise(value)) throw new HoltError("invalid", "holt cannot carry a promise; await it");
+  if (isError(value)) throw new HoltError("invalid", "holt cannot carry an Error; send `error.message`");
 }
 function hidesContent(object) {
+  if (isPromise(object) || isError(object) || ArrayBuffer.isView(object)) return true;
   if (kindOf(object) === "Object") return false;
-  if (ArrayBuffer.isView(object) || types.isNativeError(object)) return true;
   return Object.keys(object).length === 0;
 }
 function applyToJSON(value, key, walk) {
-  if (typeof value?.toJSON !== "function" || types.isUint8Array(value)) return value;
-  if (types.isDate(value) && Number.isNaN(value.getTime())) walk.onLoss(value);
+  if (typeof value?.toJSON !== "function" || types2.isUint8Array(value)) return value;
+  const isInvalidDate = types2.isDate(value) && Number.isNaN(value.getTime());
+  if (isInvalidDate || isPromise(value)) walk.onLoss(value);
   return value.toJSON(String(key));
 }
 function containerForm(object, walk) {
   if (Array.isArray(object)) return Array.from(object, (item, i) => exactForm(item, i, walk));
-  if (types.isSet(object)) throw unfit(object, "convert it to an array");
-  if (types.isMap(object)) {
+  if (types2.isSet(object)) throw unfit(object, "convert it to an array");
+  if (types2.isMap(object)) {
     const entries = entriesToSend(object);
     checkKeys(entries);
     return entries.size > 0 ? { $pairs: markIfKept(object, exactForm([...entries], "", walk)) } : {};
@@ -780,13 +807,13 @@ function containerForm(object, walk) {
 }
 function exactForm(given, key, walk) {
   let value = applyToJSON(given, key, walk);
-  if (types.isBoxedPrimitive(value)) value = value.valueOf();
+  if (types2.isBoxedPrimitive(value)) value = value.valueOf();
   if (value == null) return value;
   if (typeof value === "string" || typeof value === "boolean") return value;
   if (typeof value === "number") return isPlainNumber(value) ? value : { $float: floatText(value) };
   if (typeof value === "bigint") return { $integer: digitsOf(value) };
   if (typeof value !== "object") return void walk.onLoss(value);
-  if (types.isUint8Array(value)) return { $bytes: Buffer.from(value).toString("base64") };
+  if (types2.isUint8Array(value)) return { $bytes: Buffer.from(value).toString("base64") };
   if (walk.parents.includes(value)) throw unfit(value, "it contains itself");
   if (walk.parents.length > DEPTH_MAX) throw unfit(value, "it is nested too deeply");
   walk.parents.push(value);
@@ -799,34 +826,38 @@ function stringify(form) {
   if (text.includes("\\ud") && text.replaceAll("\\\\", "").includes("\\ud")) throw unfit(form, "a text has half of a surrogate pair");
   return text;
 }
-function encodeValue(value, onLoss = warnOfLoss) {
+function encodeValue(value, onLoss) {
   if (isPlain(value)) return { text: stringify(value), needsTwin: false };
   const text = stringify(exactForm(value, "", { parents: [], onLoss }) ?? null);
   return { text, needsTwin: text.includes('{"$') };
 }
-function encodeField(name, value) {
+function encodeField(name, value, log) {
   const label = JSON.stringify(name);
   const wholes = name === "values" && Array.isArray(value) ? value : [value];
   if (wholes.some((whole) => typeof whole === "function")) throw unfit(value, "call the function, and send what it returns");
-  if (wholes.some(types.isPromise)) throw unfit(value, "await the promise");
   if (typeof value === "bigint" && !("toJSON" in BigInt.prototype)) return `${label}:${digitsOf(value)}`;
-  if (name === "jobs" && Array.isArray(value)) return `${label}:[${value.map(encodeFields)}]`;
-  const hasTwin = FIELDS_WITH_TWINS.has(name) || types.isUint8Array(value);
+  if (name === "jobs" && Array.isArray(value)) return `${label}:[${value.map((job) => encodeFields(job, log))}]`;
+  const hasTwin = FIELDS_WITH_TWINS.has(name) || types2.isUint8Array(value);
   if (!hasTwin && Number.isFinite(value)) return `${label}:${value}`;
-  const { text, needsTwin } = encodeValue(value);
+  const { text, needsTwin } = encodeValue(value, (part) => {
+    refusePromiseOrError(part);
+    warnOfLoss(part, log, {});
+  });
   if (!needsTwin) return `${label}:${text}`;
   if (!hasTwin) throw unfit(value, `\`${name}\` takes only what JSON can say`);
   return `${JSON.stringify(`${name}_exact`)}:${text}`;
 }
-function encodeFields(fields) {
+function encodeFields(fields, log) {
   if (isPlain(fields)) return stringify(fields);
+  refusePromiseOrError(fields);
   if (typeof fields.toJSON === "function") fields = fields.toJSON("");
   if (hidesContent(fields)) throw unfit(fields, "give the fields of a request as a plain object");
   const given = Object.entries(fields).filter(([name, value]) => value !== void 0 && fields[`${name}_exact`] == null);
-  return `{${given.map(([name, value]) => encodeField(name, value))}}`;
+  return `{${given.map(([name, value]) => encodeField(name, value, log))}}`;
 }
 function percentEncode(value) {
-  if (types.isUint8Array(value)) return Buffer.from(value).toString("hex").replace(/../g, "%$&");
+  [value].flat().forEach(refusePromiseOrError);
+  if (types2.isUint8Array(value)) return Buffer.from(value).toString("hex").replace(/../g, "%$&");
   if (new RegExp("\\p{Surrogate}", "u").test(String(value))) throw unfit(value, "it has half of a surrogate pair");
   return encodeURIComponent(String(value));
 }
@@ -841,26 +872,29 @@ import { setTimeout as sleep2 } from "node:timers/promises";
 
 // src/worker.mjs
 import { setImmediate as nextTurn2 } from "node:timers/promises";
-import { inspect as inspect5, types as types3 } from "node:util";
+import { inspect as inspect6, types as types4 } from "node:util";
 import threads from "node:worker_threads";
 
+// src/job.mjs
+import { inspect as inspect5 } from "node:util";
+
 // src/traceback.mjs
-import { inspect as inspect4, types as types2 } from "node:util";
+import { inspect as inspect4, types as types3 } from "node:util";
 var STACK_MAX = 4e3;
 var ERRORS_MAX = 10;
-var isError = (value) => value instanceof Error || types2.isNativeError(value);
+var isError2 = (value) => value instanceof Error || types3.isNativeError(value);
 function stackOf(error) {
-  const text = isError(error) ? String(error.stack ?? error) : inspect4(error, { depth: -1 });
+  const text = isError2(error) ? String(error.stack ?? error) : inspect4(error, { depth: -1 });
   return text.length > STACK_MAX ? `${text.slice(0, STACK_MAX / 2)}
 ...
 ${text.slice(-STACK_MAX / 2)}` : text;
 }
 function tracebackOf(thrown) {
-  if (!isError(thrown)) return void 0;
+  if (!isError2(thrown)) return void 0;
   const errors = /* @__PURE__ */ new Set([thrown]);
   try {
     for (const error of errors) {
-      if (!isError(error) || errors.size >= ERRORS_MAX) continue;
+      if (!isError2(error) || errors.size >= ERRORS_MAX) continue;
       if (error.cause != null) errors.add(error.cause);
       if (error instanceof AggregateError) error.errors.forEach((each) => errors.add(each));
     }
@@ -876,6 +910,7 @@ function failure(verb, why) {
   const traceback = tracebackOf(why);
   return { verb, fields: `"error":${encodeText(String(why), 4e3)}`, traceback: traceback && encodeText(traceback, 16e3) };
 }
+var notKept = (why) => ({ verb: "ack", result: encodeText(why, 2e3), resultField: "not_kept" });
 var ACK = { verb: "ack" };
 var GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };
 
@@ -922,6 +957,23 @@ var Job = class {
     }
     this._outcome = { verb: "snooze", fields: `"seconds":${seconds}` };
   }
+  /**
+   * When the handler has ended, this attempt has failed. The next one, if any is left, comes after `delay` seconds or the queue's backoff.
+   * @param {{ error?: unknown, delay?: number }} [options]
+   */
+  nack(options = {}) {
+    checkOptions(options, ["error", "delay"]);
+    const { error, delay } = options;
+    const step = error == null ? { verb: "nack" } : failure("nack", error);
+    if (delay != null) {
+      if (typeof delay !== "number" || !(delay >= 0 && delay <= 365 * 86400)) {
+        throw new HoltError("invalid", `\`delay\` takes seconds from 0 to a year, not ${inspect5(delay)}`);
+      }
+      step.fields = [step.fields, `"delay":${delay}`].filter(Boolean).join(",");
+    }
+    this._outcome = step;
+    this._span?.fail(error ?? "its handler has called nack");
+  }
   /** When the handler has ended, the job becomes a dead letter, whatever attempts it has left. @param {unknown} why */
   fail(why) {
     this._outcome = failure("fail", why);
@@ -955,6 +1007,7 @@ var __toESM = (mod, isNodeMode, target) => (target = mod != null ? __create(__ge
 ));
 
 // src/keeper.mjs
+var import_node_fs2 = require("node:fs");
 var import_promises3 = require("node:timers/promises");
 var import_node_worker_threads = __toESM(require("node:worker_threads"), 1);
 
@@ -1071,6 +1124,51 @@ var Batches = class {
       }
     }
     return stall;
+  }
+};
+
+// src/lost.mjs
+var WARNING_PERIOD = 60;
+var NAMES_MAX = 10;
+var LostHandlers = class {
+  #workers;
+  #drain;
+  /** @type {Map<string, { id: string, at: number, timeout: number }>} By lease. The oldest comes first. */
+  #losses = /* @__PURE__ */ new Map();
+  #warnedAt = -Infinity;
+  /** @param {number} workers @param {number} drain */
+  constructor(workers, drain) {
+    this.#workers = workers;
+    this.#drain = drain;
+  }
+  /** @param {{ text: string, id: string, timeout?: number }} lease @param {number} at */
+  add({ text, id, timeout }, at) {
+    this.#losses.set(text, { id, at, timeout: timeout || Infinity });
+  }
+  /** @param {string} text */
+  delete(text) {
+    this.#losses.delete(text);
+  }
+  /**
+   * Whether they have held all places for a further \`timeout\` plus \`drain\`. Without a \`timeout\`, a handler may take any time.
+   * @param {number} at
+   */
+  isStalled(at) {
+    if (this.#losses.size < this.#workers) return false;
+    return [...this.#losses.values()].every((loss) => at >= loss.at + loss.timeout + this.#drain);
+  }
+  /** Whether a warning is due. A handler that ends within a minute of its loss causes none. @param {number} at */
+  takeWarning(at) {
+    const [first] = this.#losses.values();
+    if (!first || at < Math.max(first.at, this.#warnedAt) + WARNING_PERIOD) return false;
+    this.#warnedAt = at;
+    return true;
+  }
+  describe() {
+    const names = [...this.#losses.values()].slice(0, NAMES_MAX).map(({ id }) => \`job \${id}\`);
+    if (this.#losses.size > NAMES_MAX) names.push("...");
+    const places = \`\${this.#losses.size} of \${this.#workers} \\\`workers\\\`\`;
+    return \`\${places} are held by handlers that have lost their jobs and do not end (\${names.join(", ")})\`;
   }
 };
 
@@ -1422,19 +1520,19 @@ var Members = class {
 var import_node_util = require("node:util");
 var STACK_MAX = 4e3;
 var ERRORS_MAX = 10;
-var isError = (value) => value instanceof Error || import_node_util.types.isNativeError(value);
+var isError2 = (value) => value instanceof Error || import_node_util.types.isNativeError(value);
 function stackOf(error) {
-  const text = isError(error) ? String(error.stack ?? error) : (0, import_node_util.inspect)(error, { depth: -1 });
+  const text = isError2(error) ? String(error.stack ?? error) : (0, import_node_util.inspect)(error, { depth: -1 });
   return text.length > STACK_MAX ? \`\${text.slice(0, STACK_MAX / 2)}
 ...
 \${text.slice(-STACK_MAX / 2)}\` : text;
 }
 function tracebackOf(thrown) {
-  if (!isError(thrown)) return void 0;
+  if (!isError2(thrown)) return void 0;
   const errors = /* @__PURE__ */ new Set([thrown]);
   try {
     for (const error of errors) {
-      if (!isError(error) || errors.size >= ERRORS_MAX) continue;
+      if (!isError2(error) || errors.size >= ERRORS_MAX) continue;
       if (error.cause != null) errors.add(error.cause);
       if (error instanceof AggregateError) error.errors.forEach((each) => errors.add(each));
     }
@@ -1450,6 +1548,7 @@ function failure(verb, why) {
   const traceback = tracebackOf(why);
   return { verb, fields: \`"error":\${encodeText(String(why), 4e3)}\`, traceback: traceback && encodeText(traceback, 16e3) };
 }
+var notKept = (why) => ({ verb: "ack", result: encodeText(why, 2e3), resultField: "not_kept" });
 var ACK = { verb: "ack" };
 var GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };
 
@@ -1462,10 +1561,12 @@ function newLease(text, visibility, began) {
   return { text, id: text, visibility, timeout: void 0, began, renewed: began, due: Infinity, isRenewing: false, hasResult: false };
 }
 var needsRenewal = (lease, time) => time >= lease.renewed + lease.visibility / 3 && !lease.isRenewing;
+var fieldsOf = (error) => [error.code, error.message, error.status];
 var Keeper = class {
   #settings;
   #port;
   #members;
+  #lost;
   #batches = new Batches();
   /** @type {Map<string, Lease>} */
   #held = /* @__PURE__ */ new Map();
@@ -1486,6 +1587,8 @@ var Keeper = class {
   // The next reserve waits for a word from the handlers' thread.
   #isCutOff = false;
   // a warning has said that no member answers
+  #hasDroppedResult = false;
+  // A warning has said that a result was not kept.
   #wake = () => {
   };
   /** @type {HoltError | undefined} */
@@ -1495,11 +1598,13 @@ var Keeper = class {
     this.#settings = settings;
     this.#port = port.on("message", (message) => this.#receive(message));
     this.#members = new Members(settings.access);
+    this.#lost = new LostHandlers(settings.workers, settings.drain);
   }
   async run() {
     this.#take();
     while ((this.#isTaking || this.#held.size + this.#revoked.size > 0 || this.#reporting > 0) && now() < this.#cutAt + LEAVING) {
       for (const lease of this.#held.values()) this.#tend(lease);
+      this.#tendLost();
       for (const lease of this.#inTransit.values()) if (needsRenewal(lease, now())) this.#renew(lease, now());
       if (now() >= this.#cutAt) for (const text of this.#revoked.keys()) this.#letGo(text);
       if (now() >= this.#cutAt) for (const text of this.#inTransit.keys()) this.#abandon(text);
@@ -1508,7 +1613,17 @@ var Keeper = class {
     if (this.#reporting > 0) {
       this.#tell({ warning: \`the cluster has not confirmed the end of \${this.#reporting} jobs; they come again when their leases end\` });
     }
-    this.#tell({ end: { error: this.#error && [this.#error.code, this.#error.message, this.#error.status] } });
+    this.#tell({ end: { error: this.#error && fieldsOf(this.#error) } });
+    await (0, import_promises3.setTimeout)(LEAVING * 1e3);
+    if (this.#lost.isStalled(now())) {
+      const why = \`\${this.#lost.describe()}, and the event loop is blocked; kill the process\`;
+      (0, import_node_fs2.writeSync)(2, \`\${(/* @__PURE__ */ new Date()).toISOString()} holt: queue '\${this.#settings.queue}': the worker has stopped, because \${why}
+\`);
+    }
+  }
+  /** @param {Lease} lease @param {string} text It follows the job's id. @param {HoltError} [error] */
+  #warnOf(lease, text, error) {
+    this.#tell({ warning: \`job \${lease.id} \${text}\`, job: lease.id, error: error && fieldsOf(error) });
   }
   /** @param {FromKeeper} message */
   #tell(message) {
@@ -1524,6 +1639,7 @@ var Keeper = class {
       const [text, outcome] = typeof item === "string" ? [item, ACK] : item;
       const lease = this.#held.get(text);
       this.#running--;
+      this.#lost.delete(text);
       if (lease) this.#end(lease, outcome);
       else this.#letGo(text);
     }
@@ -1550,7 +1666,7 @@ var Keeper = class {
       } catch (error) {
         if (!(error instanceof HoltError)) throw error;
         if (this.#cutAt < Infinity) break;
-        this.#tell({ warning: \`no job is taken: \${error.message}\` });
+        this.#tell({ warning: \`no job is taken: \${error.message}\`, error: fieldsOf(error) });
         if (isTransient(error) || error.code === "codec") continue;
         this.#error = error;
         this.#stop();
@@ -1560,7 +1676,7 @@ var Keeper = class {
   }
   /** @type {GoesOn} */
   #goesOn = (error, haveAllFailed) => {
-    if (haveAllFailed && !this.#isCutOff) this.#tell({ warning: \`the worker keeps trying: \${error.message}\` });
+    if (haveAllFailed && !this.#isCutOff) this.#tell({ warning: \`the worker keeps trying: \${error.message}\`, error: fieldsOf(error) });
     this.#isCutOff ||= haveAllFailed;
     return this.#cutAt === Infinity;
   };
@@ -1615,6 +1731,19 @@ var Keeper = class {
       this.#watch();
     }
   }
+  /** Nothing can end a handler from outside, so only a new process gets the places of hung handlers back. */
+  #tendLost() {
+    if (this.#cutAt < Infinity) return;
+    if (this.#lost.isStalled(now())) {
+      const why = \`the worker has stopped, because \${this.#lost.describe()}; restart the process, and give the handler's calls a timeout\`;
+      this.#error = new HoltError("timeout", \`queue '\${this.#settings.queue}': \${why}\`);
+      this.#tell({ warning: why });
+      this.#cutAt = now();
+      this.#wake();
+    } else if (this.#lost.takeWarning(now())) {
+      this.#tell({ warning: this.#lost.describe() });
+    }
+  }
   /** One long poll. The cancel of any running job ends it, so a job that begins meanwhile needs no poll of its own. */
   async #watch() {
     this.#watchAt = Infinity;
@@ -1661,7 +1790,8 @@ var Keeper = class {
   /** @param {Lease} lease @param {Step | undefined} outcome @param {string} why */
   #cancel(lease, outcome, why) {
     if (!this.#held.has(lease.text)) return;
-    this.#tell({ canceled: lease.text, warning: \`job \${lease.id} \${why}\` });
+    this.#lost.add(lease, now());
+    this.#tell({ canceled: lease.text, warning: \`job \${lease.id} \${why}\`, job: lease.id });
     this.#end(lease, outcome);
   }
   /** @param {Lease} lease @param {Step | undefined} outcome */
@@ -1672,27 +1802,30 @@ var Keeper = class {
   /** @param {Lease} lease @param {Step} outcome */
   async #report(lease, outcome) {
     this.#reporting++;
+    if (outcome.resultField === "not_kept" && lease.hasResult && !this.#hasDroppedResult) {
+      this.#hasDroppedResult = true;
+      this.#warnOf(lease, \`is done, but the result was not kept: \${JSON.parse(String(outcome.result))}\`);
+    }
     if (outcome.verb === "ack") this.#inTransit.set(lease.text, lease);
     try {
       const holds = await this.#submit(lease, outcome);
       this.#inTransit.delete(lease.text);
       const step = outcome === GIVE_BACK ? "job was given back" : outcome.verb;
-      if (!holds) this.#tell({ warning: \`job \${lease.id} was canceled, or may run again: its lease had ended before the \${step}\` });
+      if (!holds) this.#warnOf(lease, \`was canceled, or may run again: its lease had ended before the \${step}\`);
     } catch (error) {
       if (!(error instanceof HoltError)) throw error;
       this.#inTransit.delete(lease.text);
       if (error.code === "full" && !lease.lacksRoom) {
         lease.lacksRoom = true;
-        this.#tell({ warning: \`job \${lease.id} waits with its result: \${error.message}\` });
+        this.#warnOf(lease, \`waits with its result: \${error.message}\`, error);
       }
       const isRefused = [400, 413].includes(error.status);
       if (isTransient(error)) this.#report(lease, outcome);
       else if (error.status === 413 && outcome.traceback) {
         this.#report(lease, { ...outcome, traceback: void 0 });
-      } else if (isRefused && outcome.result) {
-        const refused = failure("fail", \`its result was refused: \${error.message}\`);
-        this.#report(lease, lease.hasResult ? refused : ACK);
-      } else this.#tell({ warning: \`job \${lease.id} may run again: \${error.message}\` });
+      } else if (isRefused && outcome.result && outcome.resultField !== "not_kept") {
+        this.#report(lease, notKept(\`the member has refused it: \${error.message}\`));
+      } else this.#warnOf(lease, \`may run again: \${error.message}\`, error);
     }
     this.#reporting--;
     this.#wake();
@@ -1702,15 +1835,14 @@ var Keeper = class {
    * A result that waits for room gets requests of its own, so that it blocks no other outcome.
    * @param {Lease} lease @param {Step} step @returns {Promise<boolean>}
    */
-  #submit({ text, visibility, lacksRoom }, { verb, fields = "", result, needsTwin, traceback }) {
+  #submit({ text, visibility, lacksRoom }, { verb, fields = "", result, resultField = "results", traceback }) {
     if (traceback) fields += \`,"traceback":\${traceback}\`;
-    const suffix = needsTwin ? "_exact" : "";
     const isAlone = lacksRoom && verb === "ack";
     const goesOn = (error) => isAlone || verb !== "ack" || error.code !== "full";
-    const key = isAlone ? text : verb + suffix + fields;
+    const key = isAlone ? text : verb + resultField + fields;
     return this.#batches.add(key, { text, result }, result ? Buffer.byteLength(result) : 0, async (items) => {
       const leases = items.map((item) => item.text);
-      const results = items.some((item) => item.result) && \`"results\${suffix}":[\${items.map((item) => item.result ?? "null")}]\`;
+      const results = items.some((item) => item.result) && \`"\${resultField}":[\${items.map((item) => item.result ?? "null")}]\`;
       const body = \`{\${[\`"leases":\${JSON.stringify(leases)}\`, fields, results].filter(Boolean)}}\`;
       const outgoing = { method: "POST", path: \`\${this.#settings.path}/\${verb}\`, body };
       const { answer } = await this.#members.send(outgoing, { silence: Math.min(SILENCE, visibility / 4), goesOn }).catch((error) => {
@@ -1791,12 +1923,16 @@ function stopAtSignals(worker) {
 function isGenerator(value) {
   if (typeof value?.next !== "function") return false;
   if (value[Symbol.toStringTag] === "Iterator Helper") return true;
-  return types3.isGeneratorObject(value) || typeof value.throw === "function";
+  return types4.isGeneratorObject(value) || typeof value.throw === "function";
 }
-function holdsPromise(value, seen) {
-  if (!Array.isArray(value) || seen?.has(value)) return false;
-  const arrays = (seen ?? /* @__PURE__ */ new Set()).add(value);
-  return value.some((item) => typeof item?.then === "function" || holdsPromise(item, arrays));
+function holdsPromise(value) {
+  if (!Array.isArray(value)) return false;
+  const arrays = /* @__PURE__ */ new Set([value]);
+  for (const array of arrays) {
+    if (array.some(isPromise)) return true;
+    for (const item of array) if (Array.isArray(item)) arrays.add(item);
+  }
+  return false;
 }
 async function settle(pending, parents = []) {
   const value = await pending;
@@ -1809,6 +1945,7 @@ var Worker = class {
   #handler;
   #queue;
   #textKeys;
+  #log;
   #thread;
   #ended;
   #isStopping = false;
@@ -1816,11 +1953,12 @@ var Worker = class {
   #jobs = /* @__PURE__ */ new Map();
   /** @type {Ended[]} */
   #outcomes = [];
-  /** @param {(job: Job) => unknown} handler @param {Settings} settings */
-  constructor(handler, settings, textKeys = false) {
+  /** @param {(job: Job) => unknown} handler @param {Settings} settings @param {boolean} textKeys @param {Log} log */
+  constructor(handler, settings, textKeys, log) {
     this.#handler = handler;
     this.#queue = settings.queue;
     this.#textKeys = textKeys;
+    this.#log = log;
     this.#thread = new threads.Worker(KEEPER_SOURCE, { eval: true, workerData: settings, execArgv: [] });
     const leaveSignals = settings.signals ? stopAtSignals(this) : void 0;
     this.#ended = new Promise((resolve, reject) => {
@@ -1841,7 +1979,7 @@ var Worker = class {
     await this.#ended.catch(() => {
     });
   }
-  /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
+  /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token or hung handlers. */
   async wait() {
     await this.#ended;
   }
@@ -1849,13 +1987,13 @@ var Worker = class {
   #tell(message) {
     this.#thread.postMessage(message);
   }
-  /** @param {...unknown} words */
-  #warn(...words) {
-    console.error("holt: queue '%s':", this.#queue, ...words);
+  /** @param {string} text @param {string} [job] @param {unknown} [error] */
+  #warn(text, job, error) {
+    warn(this.#log, text, { queue: this.#queue, job, error });
   }
   /** @param {FromKeeper} message */
-  #receive({ reserved, hasResult = false, isTimed = false, wantsReply, canceled = "", warning = "" }) {
-    if (warning) this.#warn(warning);
+  #receive({ reserved, hasResult = false, isTimed = false, wantsReply, canceled = "", warning = "", job, error }) {
+    if (warning) this.#warn(warning, job, error && new HoltError(...error));
     if (reserved) this.#begin(decodeAnswer(reserved, JSON.parse(reserved), this.#textKeys).jobs, hasResult, isTimed);
     if (wantsReply) setImmediate(() => this.#tell({}));
     this.#jobs.get(canceled)?._cancel(warning);
@@ -1898,28 +2036,27 @@ var Worker = class {
       result = await this.#handler.call(void 0, job);
       if (holdsPromise(result)) result = await settle(result);
     } catch (error) {
-      if (!job._isCanceled) this.#warn(`job ${job.id} has failed`, error);
+      if (!job._isCanceled) this.#warn(`job ${job.id} has failed`, job.id, error);
       job._span?.fail(error);
       const lacksRoom = error instanceof HoltError && error.fullQueue && error.status === 503;
       if (lacksRoom) return job._outcome ?? { verb: "snooze", fields: '"seconds":1' };
-      return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect5(error));
+      return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect6(error));
     }
     if (job._outcome) return job._outcome;
     if (result == null) return ACK;
     try {
       if (typeof result === "function" || isGenerator(result)) {
         const why = "its handler has returned a generator or a function, which nothing runs; do the work in the handler itself";
-        this.#warn(`job ${job.id} has failed: ${why}`);
+        this.#warn(`job ${job.id} has failed: ${why}`, job.id);
         job._span?.fail(why);
         return failure("fail", why);
       }
-      const { text, needsTwin } = hasResult ? encodeValue(result) : encodeValue(result, () => {
+      const { text, needsTwin } = encodeValue(result, (value) => {
+        if (hasResult) warnOfLoss(value, this.#log, { queue: this.#queue, job: job.id });
       });
-      return { verb: "ack", result: text, needsTwin };
+      return { verb: "ack", result: text, resultField: needsTwin ? "results_exact" : "results" };
     } catch (error) {
-      if (!hasResult) return ACK;
-      job._span?.fail("its result is no JSON value");
-      return failure("fail", `its result is no JSON value: ${error}`);
+      return notKept(error instanceof Error ? String(error.message) : inspect6(error));
     }
   }
 };
@@ -1937,7 +2074,7 @@ var Queue = class {
    */
   async put(body, options = {}) {
     checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at", "expires", "expires_at"]);
-    const [text, path] = [encodeFields({ ...options, body }), this.#path];
+    const [text, path] = [encodeFields({ ...options, body }, this.client._log), this.#path];
     const span = beginSend(String(this.name), options.tenant);
     try {
       const job = { text, traced: withCarrier(text, carrierOf(span?.context)), context: span?.context };
@@ -1957,6 +2094,7 @@ var Queue = class {
    */
   async result(id, options = {}) {
     checkOptions(options, ["wait"]);
+    refusePromiseOrError(id);
     const [wait, job] = [options.wait ?? 0, `job '${id}' of queue '${this.name}'`];
     for (const deadline = now() + wait; ; ) {
       const found = await this.client._polls.add(this.#path, { id, deadline }, Buffer.byteLength(String(id)), this.#results);
@@ -1988,7 +2126,7 @@ var Queue = class {
     if (typeof signals !== "boolean") throw new HoltError("invalid", `\`signals\` is true or false, not '${signals}'`);
     const { access } = this.client._members;
     const settings = { access, queue: String(this.name), path: this.#path, workers, drain, visibility, timeout, name, signals };
-    return new Worker(handler, settings, this.client._textKeys);
+    return new Worker(handler, settings, this.client._textKeys, this.client._log);
   }
   get #path() {
     return pathOf("queue", this.name);
@@ -2112,13 +2250,13 @@ var Workflow = class {
     });
   }
   /**
-   * The first 100 or `count` open runs, or those of one state and tenant. `prefix` selects by id, `since` and `before` by the end.
+   * All open runs, or those of one state and tenant; at most `count`. `prefix` selects by id, `since` and `before` by the end.
    * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
    *   count?: number }} [options] @returns {Promise<RunSummary[]>}
    */
   async runs(options = {}) {
     checkOptions(options, ["state", "tenant", "prefix", "since", "before", "count"]);
-    const count = options.count ?? 100;
+    const count = options.count ?? Infinity;
     let page = await this.page({ ...options, count: Math.min(count, 1e3) });
     const runs = page.runs;
     while (runs.length < count && page.has_more && page.cursor) {
@@ -2179,10 +2317,12 @@ var Client = class {
   _polls = new Batches({ isOrdered: false });
   /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
   constructor(urls = [], options = {}) {
-    checkOptions(options, ["token", "ca", "timeout", "textKeys"]);
-    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30, textKeys = false } = options;
+    checkOptions(options, ["token", "ca", "timeout", "textKeys", "log"]);
+    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30, textKeys = false, log = logToConsole } = options;
     if (typeof textKeys !== "boolean") throw new HoltError("invalid", `\`textKeys\` is true or false, not '${textKeys}'`);
+    if (typeof log !== "function") throw new HoltError("invalid", "`log` is a function of a message and its details");
     this._textKeys = textKeys;
+    this._log = log;
     if (urls.length === 0) urls = process.env.HOLT_URL || "http://127.0.0.1:8080";
     this._members = new Members({ urls: Array.isArray(urls) ? [...urls] : String(urls).split(","), token, ca, timeout });
   }
@@ -2230,10 +2370,11 @@ var Client = class {
    * @returns {Promise<any>}
    */
   async _request(method, path, fields, { once, silence, goesOn, context, storesContext }) {
+    refusePromiseOrError(fields);
     const given = typeof fields === "string" ? tryParse(fields) ?? {} : fields;
     const wait = durationOf(path, given);
     let body;
-    if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : encodeFields(fields);
+    if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : encodeFields(fields, this._log);
     else if (Object.keys(given).length > 0) path += (path.includes("?") ? "&" : "?") + encodeQuery(given);
     const tracedBody = storesContext && body ? withCarrier(body, carrierOf(context)) : body;
     const { text, answer } = await this._members.send({ method, path, body, tracedBody }, { once, wait, silence, goesOn, context });

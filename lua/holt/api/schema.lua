@@ -124,7 +124,9 @@ local WORDS = { string = "a text", integer = "a whole number", number = "a numbe
 ---@param wanted string
 ---@return boolean
 local function has_type(value, wanted)
-  if type(value) ~= "table" then
+  if wanted == "null" then
+    return value == null
+  elseif type(value) ~= "table" then
     return wanted == "integer" and type(value) == "number" and math.tointeger(value) ~= nil or type(value) == wanted
   end
   return wanted == "array" and (value[1] ~= nil or next(value) == nil) or wanted == "object" and value[1] == nil

@@ -28,6 +28,7 @@ local OP = object.ops("queue")
 local BY_BACKOFF, UNTRIED = core.constants.nack.backoff, core.constants.nack.untried
 local ERROR_MAX, TRACEBACK_MAX = 4000, 16000
 local RESULT_MAX, NAME_MAX = core.constants.limit.result, 255 -- bytes
+local NOT_KEPT = "the result was not kept: "
 local RESULT_AT = #"\x81\xa6result" + 1 -- in the MessagePack of { result = … }
 local HOLD_MIN, HOLD_MAX = 0.05, 2 -- seconds between two acknowledgements in a full state
 local WAIT_RULES = { timeout = { "seconds" } }
@@ -54,6 +55,7 @@ end
 ---@field trace_context? string
 ---@field has_owner_key? boolean Its `unique_key` comes from its owner, such as a workflow's run.
 ---@field package reported_failure any What its holder has last given to `nack` or `fail`, for its span.
+---@field package not_kept? string Why its worker, which uses the API, cannot send its result.
 ---@field package is_given_up? boolean That report was `fail`.
 ---@field package attempt_span? holt.InnerSpan Of a job that was reserved by hand, if its trace is sampled.
 ---@field package lease_error? holt.Error Its holder has learned that the lease is lost.
@@ -243,7 +245,7 @@ end
 ---@param problem string
 ---@return string
 local function without_result(job, problem)
-  local queue, why = job.queue, text_of("the result was not kept: " .. problem, ERROR_MAX)
+  local queue, why = job.queue, text_of(NOT_KEPT .. problem, ERROR_MAX)
   if job.is_kept and not queue.doubts.result then
     queue.doubts.result = true
     core.log("warn", ("%s: queue '%s': job %s is done, but %s"):format(queue.node.name, queue.name, job.id, why))
@@ -258,7 +260,9 @@ end
 ---@return string|false value
 ---@return table arguments
 function M.ack_op(job, result)
-  if result == nil then
+  if job.not_kept then
+    return "finish", "", { job.number, job.fence, text_of(NOT_KEPT .. job.not_kept, ERROR_MAX) }
+  elseif result == nil then
     return "ack", false, { job.number, job.fence }
   end
   local bytes, err = core.msgpack_encode({ result = result }) -- a reply has it one table deeper
@@ -500,6 +504,13 @@ end
 ---@param traceback string|nil
 function M.set_traceback(job, traceback)
   job.raised = traceback
+end
+
+---Give a job the reason that its ack stores in place of a result. The worker that gives the reason logs it.
+---@param job holt.Job
+---@param reason string
+function M.set_not_kept(job, reason)
+  job.not_kept = reason
 end
 
 ---The queue that gets the letter of a `fail`.

@@ -6,7 +6,10 @@ import http from "node:http";
 import net from "node:net";
 import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import { format, inspect } from "node:util";
+import { runInNewContext } from "node:vm";
 import { connect } from "../../../examples/languages/node/holt.mjs";
+import { LostHandlers } from "../../../examples/languages/node/src/lost.mjs";
 
 const name = process.argv[2];
 const client = connect();
@@ -35,7 +38,7 @@ async function echoThrough(hinder, options) {
 }
 
 /** Each value must arrive as JSON carries it, as a body and as a result. */
-async function expectAsJSON(values) {
+async function expectAsJSON(values, queue = client.queue(name)) {
   const bodies = [];
   queue.work((job) => {
     bodies[job.body.i] = job.body.value;
@@ -131,12 +134,57 @@ const ROWS = {
 
   async lossy() {
     const warned = [];
-    console.error = (text) => warned.push(/of type (\w+)/.exec(text)?.[1]);
-    const error = Object.assign(new Error("lost"), { code: 7 });
-    await expectAsJSON([{ a: 1, f() {} }, [() => {}, 1], error, { $a: [error, /x/], $b: Symbol("b") }, { at: new Date(NaN) },
-      new Float32Array([0.5]), new Response("ok")]);
-    assert.deepEqual(warned, ["Function", "Error", "RegExp", "Symbol", "Date", "Float32Array", "Response"]);
-    for (const body of [() => {}, Promise.resolve(1)]) await assert.rejects(queue.put(body), { code: "invalid" });
+    const logged = connect(undefined, { log: (text) => warned.push(/of type (\w+)/.exec(text)?.[1]) }).queue(name);
+    await expectAsJSON([{ a: 1, f() {} }, [() => {}, 1], { $a: [/x/], $b: Symbol("b") }, { at: new Date(NaN) },
+      new Float32Array([0.5]), new Response("ok")], logged);
+    assert.deepEqual(warned, ["Function", "RegExp", "Symbol", "Date", "Float32Array", "Response"]);
+    await assert.rejects(queue.put(() => {}), { code: "invalid" });
+  },
+
+  async unawaited() {
+    const offline = connect("http://127.0.0.1:1", { timeout: 0 }); // A request would fail with another code.
+    const [mail, flow] = [offline.queue(name), offline.workflow(name)];
+    const thenable = { then() {}, toJSON: () => ({ isFulfilled: false }) };
+    for (const odd of [Promise.resolve(1), thenable, new Error("declined"), new DOMException("aborted"), runInNewContext("new Error()")]) {
+      const calls = [
+        () => mail.put(odd), () => mail.put({ a: [odd] }), () => mail.put(new Map([[odd, 1]])), () => mail.put(1, { id: odd }),
+        () => mail.put(1, odd), () => mail.result(odd), () => flow.start("a", { odd }), () => flow.signal("a", "go", [odd]),
+        () => flow.get(odd), () => offline.emitter(name).publish("a", 1, { odd }), () => offline.queue(odd).put(1),
+        () => offline.request("GET", "/workflows", odd), () => offline.request("PUT", "/maps/a/entries/b", { value: { odd } }),
+      ];
+      for (const call of calls) await assert.rejects(async () => call(), { code: "invalid" }, `${call} with ${inspect(odd)}`);
+    }
+    queue.work(async () => ({ sent: await Promise.allSettled([Promise.reject(new Error("declined"))]), closed: new Promise(() => {}) }));
+    assert.deepEqual(await queue.result(await queue.put(1), { wait: 60 }), { sent: [{ status: "rejected", reason: {} }], closed: {} });
+  },
+
+  async logged() {
+    const [entries, lines, error] = [[], [], new Error("declined")];
+    console.error = (...words) => lines.push(format(...words));
+    async function failWith(log, id) {
+      const worker = connect(undefined, { log }).queue(name).work(() => Promise.reject(error));
+      await assert.rejects(queue.result(await queue.put(1, { id }), { wait: 60 }), { code: "failed", message: /declined/ });
+      await worker.close();
+    }
+    await failWith((...entry) => entries.push(entry), "own");
+    assert.deepEqual([entries, lines], [[["holt: queue 'logged': job own has failed", { queue: name, job: "own", error }]], []]);
+    await failWith(undefined, "50%s");
+    assert.match(lines.pop(), /^\d{4}-\d\d-\d\dT[\d:.]{12}Z holt: queue 'logged': job 50%s has failed Error: declined\n +at /);
+    await failWith(() => assert.fail("the disk is full"), "broken");
+    assert.match(lines.join("\n"), /job broken has failed[^]*`log` has failed.*the disk is full/);
+    assert.throws(() => connect(undefined, { log: console }), { code: "invalid" });
+  },
+
+  lost() {
+    const lost = new LostHandlers(2, 5);
+    lost.add({ text: "1", id: "a", timeout: 10 }, 100);
+    assert.deepEqual([159, 160, 219, 220].map((at) => lost.takeWarning(at)), [false, true, false, true]);
+    assert.match(lost.describe(), /^1 of 2 .*\(job a\)$/);
+    lost.add({ text: "2", id: "b", timeout: 10 }, 300);
+    assert.deepEqual([314, 315].map((at) => lost.isStalled(at)), [false, true]);
+    lost.delete("2");
+    lost.add({ text: "3", id: "c" }, 400);
+    assert.equal(lost.isStalled(1e9), false);
   },
 
   async converted() {

@@ -2,15 +2,17 @@
 import { Batches } from "./batches.mjs";
 import { decodeAnswer } from "./decode.mjs";
 import { Emitter } from "./emitter.mjs";
-import { encodeFields, encodeQuery } from "./encode.mjs";
+import { encodeFields, encodeQuery, refusePromiseOrError } from "./encode.mjs";
 import { checkOptions, HoltError } from "./errors.mjs";
 import { tryParse } from "./exchange.mjs";
+import { logToConsole } from "./log.mjs";
 import { Members } from "./members.mjs";
 import { Queue } from "./queue.mjs";
 import { WAIT_MAX } from "./time.mjs";
 import { withCarrier } from "./traced-body.mjs";
 import { activeContext, carrierOf } from "./tracing.mjs";
 import { Workflow } from "./workflow.mjs";
+/** @import { Log } from "./log.mjs" */
 /** @import { GoesOn } from "./members.mjs" */
 /** @import { Context } from "./tracing.mjs" */
 /** @import { RunCounts } from "./workflow.mjs" */
@@ -30,6 +32,7 @@ function durationOf(path, fields) {
  * @property {string} [ca] The PEM file of the authority. Default: HOLT_CA.
  * @property {number} [timeout] How long a request is tried while no member answers. Default: 30.
  * @property {boolean} [textKeys] A table with numbers or booleans as keys arrives as an object, not as a Map. Default: false.
+ * @property {Log} [log] It gets the library's warnings. Default: the time and the message go to `console.error`.
  */
 
 /** The members of one cluster. It connects when it is first used. */
@@ -39,10 +42,12 @@ export class Client {
 
   /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
   constructor(urls = [], options = {}) {
-    checkOptions(options, ["token", "ca", "timeout", "textKeys"]);
-    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30, textKeys = false } = options;
+    checkOptions(options, ["token", "ca", "timeout", "textKeys", "log"]);
+    const { token = process.env.HOLT_TOKEN, ca = process.env.HOLT_CA, timeout = 30, textKeys = false, log = logToConsole } = options;
     if (typeof textKeys !== "boolean") throw new HoltError("invalid", `\`textKeys\` is true or false, not '${textKeys}'`);
+    if (typeof log !== "function") throw new HoltError("invalid", "`log` is a function of a message and its details");
     this._textKeys = textKeys;
+    this._log = log;
     if (urls.length === 0) urls = process.env.HOLT_URL || "http://127.0.0.1:8080";
     this._members = new Members({ urls: Array.isArray(urls) ? [...urls] : String(urls).split(","), token, ca, timeout });
   }
@@ -98,10 +103,11 @@ export class Client {
    * @returns {Promise<any>}
    */
   async _request(method, path, fields, { once, silence, goesOn, context, storesContext }) {
+    refusePromiseOrError(fields);
     const given = typeof fields === "string" ? tryParse(fields) ?? {} : fields;
     const wait = durationOf(path, given);
     let body;
-    if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : encodeFields(fields);
+    if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : encodeFields(fields, this._log);
     else if (Object.keys(given).length > 0) path += (path.includes("?") ? "&" : "?") + encodeQuery(given);
     const tracedBody = storesContext && body ? withCarrier(body, carrierOf(context)) : body;
     const { text, answer } = await this._members.send({ method, path, body, tracedBody }, { once, wait, silence, goesOn, context });

@@ -1,8 +1,10 @@
 // Values on their way to holt. What JSON would change goes into the twin of its field, NAME_exact, or is refused.
-// What is not data, such as a function or an Error, travels as JSON.stringify writes it, with a warning.
+// What is not data, such as a function, travels as JSON.stringify writes it, with a warning. An argument may hold no promise or Error.
 import { inspect, types } from "node:util";
-import { HoltError } from "./errors.mjs";
+import { HoltError, isError, isPromise } from "./errors.mjs";
+import { warn } from "./log.mjs";
 import { entriesToSend, markIfKept } from "./maps.mjs";
+/** @import { Log, LogDetails } from "./log.mjs" */
 
 const DEPTH_MAX = 200; // The member has a lower limit of its own.
 const FIELDS_WITH_TWINS = new Set(["body", "input", "payload", "results", "value", "values"]);
@@ -54,31 +56,39 @@ function checkKeys(map) {
 
 /** @typedef {{ parents: object[], onLoss: (value: unknown) => void }} Walk `parents` are the objects around the current value. */
 
-/** @type {Set<string>} */
-const warnedKinds = new Set();
+/** @type {WeakMap<Log, Set<string>>} */
+const warnedKinds = new WeakMap();
 
 /** @param {unknown} value */
 const kindOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
 
-/** @param {unknown} value */
-function warnOfLoss(value) {
+/** Each log gets one warning for each type. @param {unknown} value @param {Log} log @param {LogDetails} details */
+export function warnOfLoss(value, log, details) {
   const kind = kindOf(value);
-  if (warnedKinds.has(kind)) return;
-  warnedKinds.add(kind);
-  console.error(`holt: a value of type ${kind} is sent as JSON.stringify writes it, which loses content; convert it to plain data`);
+  const kinds = warnedKinds.get(log) ?? new Set();
+  if (kinds.has(kind)) return;
+  warnedKinds.set(log, kinds.add(kind));
+  warn(log, `a value of type ${kind} is sent as JSON.stringify writes it, which loses content; convert it to plain data`, details);
+}
+
+/** @param {unknown} value An argument, or a part of one. */
+export function refusePromiseOrError(value) {
+  if (isPromise(value)) throw new HoltError("invalid", "holt cannot carry a promise; await it");
+  if (isError(value)) throw new HoltError("invalid", "holt cannot carry an Error; send `error.message`");
 }
 
 /** Whether an object is more than its fields say. @param {object} object */
 function hidesContent(object) {
+  if (isPromise(object) || isError(object) || ArrayBuffer.isView(object)) return true;
   if (kindOf(object) === "Object") return false;
-  if (ArrayBuffer.isView(object) || types.isNativeError(object)) return true;
   return Object.keys(object).length === 0;
 }
 
 /** @param {any} value @param {string | number} key @param {Walk} walk */
 function applyToJSON(value, key, walk) {
   if (typeof value?.toJSON !== "function" || types.isUint8Array(value)) return value;
-  if (types.isDate(value) && Number.isNaN(value.getTime())) walk.onLoss(value);
+  const isInvalidDate = types.isDate(value) && Number.isNaN(value.getTime());
+  if (isInvalidDate || isPromise(value)) walk.onLoss(value);
   return value.toJSON(String(key));
 }
 
@@ -122,40 +132,44 @@ function stringify(form) {
   return text;
 }
 
-/** JSON text, and whether it belongs into the twin. @param {unknown} value */
-export function encodeValue(value, onLoss = warnOfLoss) {
+/** JSON text, and whether it belongs into the twin. @param {unknown} value @param {Walk["onLoss"]} onLoss */
+export function encodeValue(value, onLoss) {
   if (isPlain(value)) return { text: stringify(value), needsTwin: false };
   const text = stringify(exactForm(value, "", { parents: [], onLoss }) ?? null);
   return { text, needsTwin: text.includes('{"$') };
 }
 
-/** @param {string} name @param {unknown} value @returns {string} */
-function encodeField(name, value) {
+/** @param {string} name @param {unknown} value @param {Log} log @returns {string} */
+function encodeField(name, value, log) {
   const label = JSON.stringify(name);
   const wholes = name === "values" && Array.isArray(value) ? value : [value];
   if (wholes.some((whole) => typeof whole === "function")) throw unfit(value, "call the function, and send what it returns");
-  if (wholes.some(types.isPromise)) throw unfit(value, "await the promise");
   if (typeof value === "bigint" && !("toJSON" in BigInt.prototype)) return `${label}:${digitsOf(value)}`;
-  if (name === "jobs" && Array.isArray(value)) return `${label}:[${value.map(encodeFields)}]`;
+  if (name === "jobs" && Array.isArray(value)) return `${label}:[${value.map((job) => encodeFields(job, log))}]`;
   const hasTwin = FIELDS_WITH_TWINS.has(name) || types.isUint8Array(value);
   if (!hasTwin && Number.isFinite(value)) return `${label}:${value}`;
-  const { text, needsTwin } = encodeValue(value);
+  const { text, needsTwin } = encodeValue(value, (part) => {
+    refusePromiseOrError(part);
+    warnOfLoss(part, log, {});
+  });
   if (!needsTwin) return `${label}:${text}`;
   if (!hasTwin) throw unfit(value, `\`${name}\` takes only what JSON can say`);
   return `${JSON.stringify(`${name}_exact`)}:${text}`;
 }
 
-/** The body of a request. A twin that the caller gives wins over its field. @param {Record<string, unknown>} fields */
-export function encodeFields(fields) {
+/** The body of a request. A twin that the caller gives wins over its field. @param {Record<string, unknown>} fields @param {Log} log */
+export function encodeFields(fields, log) {
   if (isPlain(fields)) return stringify(fields);
+  refusePromiseOrError(fields);
   if (typeof fields.toJSON === "function") fields = fields.toJSON("");
   if (hidesContent(fields)) throw unfit(fields, "give the fields of a request as a plain object");
   const given = Object.entries(fields).filter(([name, value]) => value !== undefined && fields[`${name}_exact`] == null);
-  return `{${given.map(([name, value]) => encodeField(name, value))}}`;
+  return `{${given.map(([name, value]) => encodeField(name, value, log))}}`;
 }
 
 /** @param {unknown} value */
 function percentEncode(value) {
+  [value].flat().forEach(refusePromiseOrError);
   if (types.isUint8Array(value)) return Buffer.from(value).toString("hex").replace(/../g, "%$&");
   if (/\p{Surrogate}/u.test(String(value))) throw unfit(value, "it has half of a surrogate pair");
   return encodeURIComponent(String(value));

@@ -1,5 +1,5 @@
 // The error of all calls, and how failures of HTTP become one.
-import { inspect } from "node:util";
+import { inspect, types } from "node:util";
 
 export class HoltError extends Error {
   /**
@@ -32,10 +32,17 @@ Object.defineProperty(HoltError, Symbol.hasInstance, {
   },
 });
 
+/** Also one of another realm, and a DOMException. @param {unknown} value */
+export const isError = (value) => value instanceof Error || types.isNativeError(value);
+
+/** Also any other thenable, such as the query of a database library. @param {any} value */
+export const isPromise = (value) => typeof value?.then === "function";
+
 /** @param {object} options @param {string[]} names */
 export function checkOptions(options, names) {
-  if (typeof options !== "object" || options === null) {
-    throw new HoltError("invalid", `the options are an object, not ${inspect(options)}; there are: ${names.join(", ")}`);
+  if (typeof options !== "object" || options === null || isPromise(options) || isError(options)) {
+    const given = isError(options) ? "an Error" : inspect(options);
+    throw new HoltError("invalid", `the options are an object, not ${given}; there are: ${names.join(", ")}`);
   }
   const unknown = Object.keys(options).find((name) => !names.includes(name));
   if (unknown) throw new HoltError("invalid", `there is no option '${unknown}'; there are: ${names.join(", ")}`);

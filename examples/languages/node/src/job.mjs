@@ -1,5 +1,6 @@
 // A job, and the outcome that its handler chooses.
-import { HoltError } from "./errors.mjs";
+import { inspect } from "node:util";
+import { checkOptions, HoltError } from "./errors.mjs";
 import { failure } from "./messages.mjs";
 /** @import { Reserved, Step } from "./messages.mjs" */
 /** @import { JobSpan } from "./tracing.mjs" */
@@ -55,6 +56,24 @@ export class Job {
       throw new HoltError("invalid", `snooze takes seconds from 0 to a year, not '${seconds}'`);
     }
     this._outcome = { verb: "snooze", fields: `"seconds":${seconds}` };
+  }
+
+  /**
+   * When the handler has ended, this attempt has failed. The next one, if any is left, comes after `delay` seconds or the queue's backoff.
+   * @param {{ error?: unknown, delay?: number }} [options]
+   */
+  nack(options = {}) {
+    checkOptions(options, ["error", "delay"]);
+    const { error, delay } = options;
+    const step = error == null ? { verb: "nack" } : failure("nack", error);
+    if (delay != null) {
+      if (typeof delay !== "number" || !(delay >= 0 && delay <= 365 * 86400)) {
+        throw new HoltError("invalid", `\`delay\` takes seconds from 0 to a year, not ${inspect(delay)}`);
+      }
+      step.fields = [step.fields, `"delay":${delay}`].filter(Boolean).join(",");
+    }
+    this._outcome = step;
+    this._span?.fail(error ?? "its handler has called nack");
   }
 
   /** When the handler has ended, the job becomes a dead letter, whatever attempts it has left. @param {unknown} why */

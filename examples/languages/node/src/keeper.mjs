@@ -1,14 +1,16 @@
 // The side of a worker that runs in a thread of its own, so that leases are renewed while a handler computes.
+import { writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import threads from "node:worker_threads";
 import { BATCH_MAX, Batches } from "./batches.mjs";
 import { HoltError, isTransient } from "./errors.mjs";
+import { LostHandlers } from "./lost.mjs";
 import { Members } from "./members.mjs";
-import { ACK, failure, GIVE_BACK } from "./messages.mjs";
+import { ACK, failure, GIVE_BACK, notKept } from "./messages.mjs";
 import { now, POLL, SILENCE, TICK } from "./time.mjs";
 /** @import { Arriving, Reply } from "./exchange.mjs" */
 /** @import { GoesOn } from "./members.mjs" */
-/** @import { FromKeeper, Settings, Step, ToKeeper } from "./messages.mjs" */
+/** @import { ErrorFields, FromKeeper, Settings, Step, ToKeeper } from "./messages.mjs" */
 
 const WATCH_PAUSE = 0.2; // A job that has run so long is watched for a cancel; also the least time between two such polls.
 const WATCH_WAIT = 5;
@@ -31,11 +33,15 @@ function newLease(text, visibility, began) {
 /** @param {Lease} lease @param {number} time */
 const needsRenewal = (lease, time) => time >= lease.renewed + lease.visibility / 3 && !lease.isRenewing;
 
+/** @param {HoltError} error @returns {ErrorFields} */
+const fieldsOf = (error) => [error.code, error.message, error.status];
+
 /** Reserves jobs for the idle handlers, renews their leases, and reports outcomes. A lease is `#held` until its outcome is decided. */
 class Keeper {
   #settings;
   #port;
   #members;
+  #lost;
   #batches = new Batches();
   /** @type {Map<string, Lease>} */
   #held = new Map();
@@ -50,6 +56,7 @@ class Keeper {
   #isTaking = true;
   #isGathering = false; // The next reserve waits for a word from the handlers' thread.
   #isCutOff = false; // a warning has said that no member answers
+  #hasDroppedResult = false; // A warning has said that a result was not kept.
   #wake = () => {};
   /** @type {HoltError | undefined} */
   #error;
@@ -59,12 +66,14 @@ class Keeper {
     this.#settings = settings;
     this.#port = port.on("message", (message) => this.#receive(message));
     this.#members = new Members(settings.access);
+    this.#lost = new LostHandlers(settings.workers, settings.drain);
   }
 
   async run() {
     this.#take();
     while ((this.#isTaking || this.#held.size + this.#revoked.size > 0 || this.#reporting > 0) && now() < this.#cutAt + LEAVING) {
       for (const lease of this.#held.values()) this.#tend(lease);
+      this.#tendLost();
       for (const lease of this.#inTransit.values()) if (needsRenewal(lease, now())) this.#renew(lease, now());
       if (now() >= this.#cutAt) for (const text of this.#revoked.keys()) this.#letGo(text);
       if (now() >= this.#cutAt) for (const text of this.#inTransit.keys()) this.#abandon(text);
@@ -73,7 +82,18 @@ class Keeper {
     if (this.#reporting > 0) {
       this.#tell({ warning: `the cluster has not confirmed the end of ${this.#reporting} jobs; they come again when their leases end` });
     }
-    this.#tell({ end: { error: this.#error && [this.#error.code, this.#error.message, this.#error.status] } });
+    this.#tell({ end: { error: this.#error && fieldsOf(this.#error) } });
+    // The program's thread now ends this one, unless a handler blocks it. Then neither `log` nor the console can write anything.
+    await sleep(LEAVING * 1000);
+    if (this.#lost.isStalled(now())) {
+      const why = `${this.#lost.describe()}, and the event loop is blocked; kill the process`;
+      writeSync(2, `${new Date().toISOString()} holt: queue '${this.#settings.queue}': the worker has stopped, because ${why}\n`);
+    }
+  }
+
+  /** @param {Lease} lease @param {string} text It follows the job's id. @param {HoltError} [error] */
+  #warnOf(lease, text, error) {
+    this.#tell({ warning: `job ${lease.id} ${text}`, job: lease.id, error: error && fieldsOf(error) });
   }
 
   /** @param {FromKeeper} message */
@@ -91,6 +111,7 @@ class Keeper {
       const [text, outcome] = typeof item === "string" ? [item, ACK] : item;
       const lease = this.#held.get(text);
       this.#running--;
+      this.#lost.delete(text);
       if (lease) this.#end(lease, outcome);
       else this.#letGo(text);
     }
@@ -119,7 +140,7 @@ class Keeper {
       } catch (error) {
         if (!(error instanceof HoltError)) throw error;
         if (this.#cutAt < Infinity) break;
-        this.#tell({ warning: `no job is taken: ${error.message}` });
+        this.#tell({ warning: `no job is taken: ${error.message}`, error: fieldsOf(error) });
         if (isTransient(error) || error.code === "codec") continue; // one job's body
         this.#error = error;
         this.#stop();
@@ -130,7 +151,7 @@ class Keeper {
 
   /** @type {GoesOn} */
   #goesOn = (error, haveAllFailed) => {
-    if (haveAllFailed && !this.#isCutOff) this.#tell({ warning: `the worker keeps trying: ${error.message}` });
+    if (haveAllFailed && !this.#isCutOff) this.#tell({ warning: `the worker keeps trying: ${error.message}`, error: fieldsOf(error) });
     this.#isCutOff ||= haveAllFailed;
     return this.#cutAt === Infinity;
   };
@@ -192,6 +213,20 @@ class Keeper {
     }
   }
 
+  /** Nothing can end a handler from outside, so only a new process gets the places of hung handlers back. */
+  #tendLost() {
+    if (this.#cutAt < Infinity) return;
+    if (this.#lost.isStalled(now())) {
+      const why = `the worker has stopped, because ${this.#lost.describe()}; restart the process, and give the handler's calls a timeout`;
+      this.#error = new HoltError("timeout", `queue '${this.#settings.queue}': ${why}`);
+      this.#tell({ warning: why });
+      this.#cutAt = now();
+      this.#wake();
+    } else if (this.#lost.takeWarning(now())) {
+      this.#tell({ warning: this.#lost.describe() });
+    }
+  }
+
   /** One long poll. The cancel of any running job ends it, so a job that begins meanwhile needs no poll of its own. */
   async #watch() {
     this.#watchAt = Infinity;
@@ -241,7 +276,8 @@ class Keeper {
   /** @param {Lease} lease @param {Step | undefined} outcome @param {string} why */
   #cancel(lease, outcome, why) {
     if (!this.#held.has(lease.text)) return;
-    this.#tell({ canceled: lease.text, warning: `job ${lease.id} ${why}` });
+    this.#lost.add(lease, now());
+    this.#tell({ canceled: lease.text, warning: `job ${lease.id} ${why}`, job: lease.id });
     this.#end(lease, outcome);
   }
 
@@ -254,27 +290,30 @@ class Keeper {
   /** @param {Lease} lease @param {Step} outcome */
   async #report(lease, outcome) {
     this.#reporting++;
+    if (outcome.resultField === "not_kept" && lease.hasResult && !this.#hasDroppedResult) {
+      this.#hasDroppedResult = true;
+      this.#warnOf(lease, `is done, but the result was not kept: ${JSON.parse(String(outcome.result))}`);
+    }
     if (outcome.verb === "ack") this.#inTransit.set(lease.text, lease);
     try {
       const holds = await this.#submit(lease, outcome);
       this.#inTransit.delete(lease.text);
       const step = outcome === GIVE_BACK ? "job was given back" : outcome.verb;
-      if (!holds) this.#tell({ warning: `job ${lease.id} was canceled, or may run again: its lease had ended before the ${step}` });
+      if (!holds) this.#warnOf(lease, `was canceled, or may run again: its lease had ended before the ${step}`);
     } catch (error) {
       if (!(error instanceof HoltError)) throw error;
       this.#inTransit.delete(lease.text);
       if (error.code === "full" && !lease.lacksRoom) {
         lease.lacksRoom = true;
-        this.#tell({ warning: `job ${lease.id} waits with its result: ${error.message}` });
+        this.#warnOf(lease, `waits with its result: ${error.message}`, error);
       }
       const isRefused = [400, 413].includes(error.status);
       if (isTransient(error)) this.#report(lease, outcome);
       else if (error.status === 413 && outcome.traceback) { // The traceback has made the request too large.
         this.#report(lease, { ...outcome, traceback: undefined });
-      } else if (isRefused && outcome.result) {
-        const refused = failure("fail", `its result was refused: ${error.message}`);
-        this.#report(lease, lease.hasResult ? refused : ACK);
-      } else this.#tell({ warning: `job ${lease.id} may run again: ${error.message}` });
+      } else if (isRefused && outcome.result && outcome.resultField !== "not_kept") {
+        this.#report(lease, notKept(`the member has refused it: ${error.message}`));
+      } else this.#warnOf(lease, `may run again: ${error.message}`, error);
     }
     this.#reporting--;
     this.#wake();
@@ -285,16 +324,15 @@ class Keeper {
    * A result that waits for room gets requests of its own, so that it blocks no other outcome.
    * @param {Lease} lease @param {Step} step @returns {Promise<boolean>}
    */
-  #submit({ text, visibility, lacksRoom }, { verb, fields = "", result, needsTwin, traceback }) {
+  #submit({ text, visibility, lacksRoom }, { verb, fields = "", result, resultField = "results", traceback }) {
     if (traceback) fields += `,"traceback":${traceback}`;
-    const suffix = needsTwin ? "_exact" : "";
     const isAlone = lacksRoom && verb === "ack";
     /** @type {GoesOn} */
     const goesOn = (error) => isAlone || verb !== "ack" || error.code !== "full";
-    const key = isAlone ? text : verb + suffix + fields;
+    const key = isAlone ? text : verb + resultField + fields;
     return this.#batches.add(key, { text, result }, result ? Buffer.byteLength(result) : 0, async (items) => {
       const leases = items.map((item) => item.text);
-      const results = items.some((item) => item.result) && `"results${suffix}":[${items.map((item) => item.result ?? "null")}]`;
+      const results = items.some((item) => item.result) && `"${resultField}":[${items.map((item) => item.result ?? "null")}]`;
       const body = `{${[`"leases":${JSON.stringify(leases)}`, fields, results].filter(Boolean)}}`;
       const outgoing = { method: "POST", path: `${this.#settings.path}/${verb}`, body };
       const { answer } = await this.#members.send(outgoing, { silence: Math.min(SILENCE, visibility / 4), goesOn }).catch((error) => {

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
-import { HoltError, isTransient } from "./errors.mjs";
+import { HoltError, isError, isTransient } from "./errors.mjs";
 import { exchange } from "./exchange.mjs";
 import { Failures, isUnconnected } from "./failures.mjs";
 import { Host } from "./hosts.mjs";
@@ -22,7 +22,7 @@ import { carrierOf, UNTRACED, withContext } from "./tracing.mjs";
 export function pathOf(kind, name) {
   const hasNoText = typeof name === "object" && /^\[object \w+\]$/.test(String(name));
   const isMissing = name == null || Number.isNaN(name);
-  if (isMissing || hasNoText || typeof name === "function") {
+  if (isMissing || hasNoText || isError(name) || typeof name === "function") {
     throw new HoltError("invalid", `the name of ${kind === "emitter" ? "an" : "a"} ${kind} is a text, not ${inspect(name, { depth: -1 })}`);
   }
   return `/${kind}s/${encodeURIComponent(name)}`;

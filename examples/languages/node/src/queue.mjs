@@ -2,7 +2,7 @@
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { decodeAnswer } from "./decode.mjs";
-import { encodeFields } from "./encode.mjs";
+import { encodeFields, refusePromiseOrError } from "./encode.mjs";
 import { checkOptions, HoltError } from "./errors.mjs";
 import { pathOf } from "./members.mjs";
 import { now, POLL, TICK } from "./time.mjs";
@@ -39,7 +39,7 @@ export class Queue {
    */
   async put(body, options = {}) {
     checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at", "expires", "expires_at"]);
-    const [text, path] = [encodeFields({ ...options, body }), this.#path];
+    const [text, path] = [encodeFields({ ...options, body }, this.client._log), this.#path];
     const span = beginSend(String(this.name), options.tenant);
     try {
       const job = { text, traced: withCarrier(text, carrierOf(span?.context)), context: span?.context };
@@ -60,6 +60,7 @@ export class Queue {
    */
   async result(id, options = {}) {
     checkOptions(options, ["wait"]);
+    refusePromiseOrError(id); // Later, the refusal would reach all waits that share the request.
     const [wait, job] = [options.wait ?? 0, `job '${id}' of queue '${this.name}'`];
     for (const deadline = now() + wait; ;) {
       const found = await this.client._polls.add(this.#path, { id, deadline }, Buffer.byteLength(String(id)), this.#results);
@@ -94,7 +95,7 @@ export class Queue {
     if (typeof signals !== "boolean") throw new HoltError("invalid", `\`signals\` is true or false, not '${signals}'`);
     const { access } = this.client._members;
     const settings = { access, queue: String(this.name), path: this.#path, workers, drain, visibility, timeout, name, signals };
-    return new Worker(handler, settings, this.client._textKeys);
+    return new Worker(handler, settings, this.client._textKeys, this.client._log);
   }
 
   get #path() {

@@ -3,14 +3,16 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { inspect, types } from "node:util";
 import threads from "node:worker_threads";
 import { decodeAnswer } from "./decode.mjs";
-import { encodeValue } from "./encode.mjs";
-import { HoltError } from "./errors.mjs";
+import { encodeValue, warnOfLoss } from "./encode.mjs";
+import { HoltError, isPromise } from "./errors.mjs";
 import { Job } from "./job.mjs";
 import { KEEPER_SOURCE } from "./keeper-source.mjs";
-import { ACK, failure, GIVE_BACK } from "./messages.mjs";
+import { warn } from "./log.mjs";
+import { ACK, failure, GIVE_BACK, notKept } from "./messages.mjs";
 import { stopAtSignals } from "./signals.mjs";
 import { now, TICK } from "./time.mjs";
 import { beginProcess, withContext } from "./tracing.mjs";
+/** @import { Log } from "./log.mjs" */
 /** @import { Ended, FromKeeper, Reserved, Settings, Step, ToKeeper } from "./messages.mjs" */
 
 /** Also one that a compiler has rewritten for an older JavaScript, and the `map` of an iterator. @param {any} value */
@@ -20,11 +22,15 @@ function isGenerator(value) {
   return types.isGeneratorObject(value) || typeof value.throw === "function";
 }
 
-/** Whether an array has a promise, also in an array inside it. @param {unknown} value @param {Set<unknown>} [seen] @returns {boolean} */
-function holdsPromise(value, seen) {
-  if (!Array.isArray(value) || seen?.has(value)) return false;
-  const arrays = (seen ?? new Set()).add(value);
-  return value.some((item) => typeof item?.then === "function" || holdsPromise(item, arrays));
+/** Whether an array has a promise, also in an array inside it. @param {unknown} value */
+function holdsPromise(value) {
+  if (!Array.isArray(value)) return false;
+  const arrays = new Set([value]);
+  for (const array of arrays) {
+    if (array.some(isPromise)) return true;
+    for (const item of array) if (Array.isArray(item)) arrays.add(item);
+  }
+  return false;
 }
 
 /**
@@ -45,6 +51,7 @@ export class Worker {
   #handler;
   #queue;
   #textKeys;
+  #log;
   #thread;
   #ended;
   #isStopping = false;
@@ -53,11 +60,12 @@ export class Worker {
   /** @type {Ended[]} */
   #outcomes = [];
 
-  /** @param {(job: Job) => unknown} handler @param {Settings} settings */
-  constructor(handler, settings, textKeys = false) {
+  /** @param {(job: Job) => unknown} handler @param {Settings} settings @param {boolean} textKeys @param {Log} log */
+  constructor(handler, settings, textKeys, log) {
     this.#handler = handler;
     this.#queue = settings.queue;
     this.#textKeys = textKeys;
+    this.#log = log;
     this.#thread = new threads.Worker(KEEPER_SOURCE, { eval: true, workerData: settings, execArgv: [] });
     const leaveSignals = settings.signals ? stopAtSignals(this) : undefined;
     this.#ended = new Promise((resolve, reject) => {
@@ -79,7 +87,7 @@ export class Worker {
     await this.#ended.catch(() => {});
   }
 
-  /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
+  /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token or hung handlers. */
   async wait() {
     await this.#ended;
   }
@@ -89,14 +97,14 @@ export class Worker {
     this.#thread.postMessage(message);
   }
 
-  /** @param {...unknown} words */
-  #warn(...words) {
-    console.error("holt: queue '%s':", this.#queue, ...words);
+  /** @param {string} text @param {string} [job] @param {unknown} [error] */
+  #warn(text, job, error) {
+    warn(this.#log, text, { queue: this.#queue, job, error });
   }
 
   /** @param {FromKeeper} message */
-  #receive({ reserved, hasResult = false, isTimed = false, wantsReply, canceled = "", warning = "" }) {
-    if (warning) this.#warn(warning);
+  #receive({ reserved, hasResult = false, isTimed = false, wantsReply, canceled = "", warning = "", job, error }) {
+    if (warning) this.#warn(warning, job, error && new HoltError(...error));
     if (reserved) this.#begin(decodeAnswer(reserved, JSON.parse(reserved), this.#textKeys).jobs, hasResult, isTimed);
     if (wantsReply) setImmediate(() => this.#tell({}));
     this.#jobs.get(canceled)?._cancel(warning);
@@ -142,7 +150,7 @@ export class Worker {
       result = await this.#handler.call(undefined, job);
       if (holdsPromise(result)) result = await settle(result);
     } catch (error) {
-      if (!job._isCanceled) this.#warn(`job ${job.id} has failed`, error);
+      if (!job._isCanceled) this.#warn(`job ${job.id} has failed`, job.id, error);
       job._span?.fail(error);
       const lacksRoom = error instanceof HoltError && error.fullQueue && error.status === 503; // A full queue costs no attempt.
       if (lacksRoom) return job._outcome ?? { verb: "snooze", fields: '"seconds":1' };
@@ -153,16 +161,16 @@ export class Worker {
     try {
       if (typeof result === "function" || isGenerator(result)) {
         const why = "its handler has returned a generator or a function, which nothing runs; do the work in the handler itself";
-        this.#warn(`job ${job.id} has failed: ${why}`);
+        this.#warn(`job ${job.id} has failed: ${why}`, job.id);
         job._span?.fail(why);
         return failure("fail", why);
       }
-      const { text, needsTwin } = hasResult ? encodeValue(result) : encodeValue(result, () => {});
-      return { verb: "ack", result: text, needsTwin };
-    } catch (error) {
-      if (!hasResult) return ACK;
-      job._span?.fail("its result is no JSON value"); // The error quotes the result, which must stay out of a span.
-      return failure("fail", `its result is no JSON value: ${error}`);
+      const { text, needsTwin } = encodeValue(result, (value) => {
+        if (hasResult) warnOfLoss(value, this.#log, { queue: this.#queue, job: job.id });
+      });
+      return { verb: "ack", result: text, resultField: needsTwin ? "results_exact" : "results" };
+    } catch (error) { // The job is done, because a failure would repeat or undo its work.
+      return notKept(error instanceof Error ? String(error.message) : inspect(error));
     }
   }
 }

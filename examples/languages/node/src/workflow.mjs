@@ -136,13 +136,13 @@ export class Workflow {
   }
 
   /**
-   * The first 100 or `count` open runs, or those of one state and tenant. `prefix` selects by id, `since` and `before` by the end.
+   * All open runs, or those of one state and tenant; at most `count`. `prefix` selects by id, `since` and `before` by the end.
    * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
    *   count?: number }} [options] @returns {Promise<RunSummary[]>}
    */
   async runs(options = {}) {
     checkOptions(options, ["state", "tenant", "prefix", "since", "before", "count"]);
-    const count = options.count ?? 100;
+    const count = options.count ?? Infinity;
     let page = await this.page({ ...options, count: Math.min(count, 1000) });
     const runs = page.runs;
     while (runs.length < count && page.has_more && page.cursor) {

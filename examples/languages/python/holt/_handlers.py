@@ -2,12 +2,15 @@
 
 import asyncio
 import inspect
+import sys
 import threading
+import traceback
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import nullcontext, suppress
 from functools import partial
 from queue import SimpleQueue
+from types import FrameType
 from typing import Any
 
 from ._job import Job
@@ -77,6 +80,13 @@ def describe(error: BaseException) -> str:
         return type(error).__name__
 
 
+def _frames_of(coroutine: object) -> Iterator[tuple[FrameType, int]]:
+    """Task.get_stack has only the outermost frame of a coroutine that waits."""
+    while frame := getattr(coroutine, "cr_frame", None):
+        yield frame, frame.f_lineno
+        coroutine = getattr(coroutine, "cr_await", None)
+
+
 class Runner:
     def __init__(self, queue: str, handler: Handler, host: asyncio.Task[None] | None) -> None:
         """`host` is a task of the program's loop, which is canceled when that loop ends. Without it, the library's loop is used."""
@@ -86,6 +96,7 @@ class Runner:
         self._thread_count = self._call_count = 0
         self._loop: asyncio.AbstractEventLoop | None = None  # It is set at the first awaitable.
         self._tasks: dict[Job, asyncio.Task[Any]] = {}
+        self._threads: dict[Job, int] = {}  # The thread of each call in progress.
 
     def submit(self, job: Job, done: Done) -> None:
         """`done` gets the result or the error, in another thread."""
@@ -109,6 +120,13 @@ class Runner:
             with suppress(RuntimeError):  # The loop is closed.
                 task.get_loop().call_soon_threadsafe(task.cancel)
 
+    def stack_of(self, job: Job) -> str:
+        """Where the handler of a job is now."""
+        if task := self._tasks.get(job):
+            return "".join(traceback.StackSummary.extract(_frames_of(task.get_coro())).format())
+        frame = sys._current_frames().get(self._threads.get(job, 0))
+        return "".join(traceback.format_stack(frame)) if frame else ""
+
     def close(self) -> None:
         for _ in range(self._thread_count):
             self._inbox.put(None)
@@ -128,7 +146,9 @@ class Runner:
             job, done = item
             job._span = begin_process(self._queue, job._carrier, job.id, job.attempts, job.tenant)
             with job._span.as_current() if job._span else nullcontext():
+                self._threads[job] = threading.get_ident()
                 finish = self._call(job, done)
+                del self._threads[job]
                 with self._lock:
                     self._call_count -= 1
                 finish()

@@ -3,6 +3,7 @@
 import threading
 import traceback
 from contextlib import suppress
+from datetime import timedelta
 from typing import Any, NamedTuple, NoReturn
 
 from ._errors import HoltError
@@ -21,6 +22,9 @@ class Step(NamedTuple):
     result: str = "null"
     result_field: str = "results"
     traceback: str = ""
+
+    def has_result(self) -> bool:
+        return self.result != "null" and self.result_field != "not_kept"
 
 
 def _encode_text(text: str) -> str:
@@ -43,6 +47,11 @@ def failure(verb: str, why: object, error: object = None) -> Step:
         with suppress(Exception):  # An attribute of the exception has raised.
             return step._replace(traceback=_encode_text(_traceback_of(error)))
     return step
+
+
+def not_kept(why: str) -> Step:
+    """The ack of a job whose result cannot be sent."""
+    return Step("ack", result=_encode_text(why[:_PART_MAX]), result_field="not_kept")
 
 
 GIVE_BACK = Step("snooze", '"seconds":0')
@@ -75,6 +84,17 @@ class Job:
         if not isinstance(seconds, (int, float)) or not 0 <= seconds <= 365 * 86400:
             raise HoltError("invalid", f"snooze takes seconds from 0 to a year, not {seconds!r}")
         self._outcome = Step("snooze", f'"seconds":{seconds}')
+
+    def nack(self, *, error: object = None, delay: float | timedelta | None = None) -> None:
+        """When the handler has ended, this attempt has failed. The next one, if any is left, comes after `delay` or the queue's backoff."""
+        step = Step("nack") if error is None else failure("nack", error, error)
+        if delay is not None:
+            seconds = delay.total_seconds() if isinstance(delay, timedelta) else delay
+            if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 <= seconds <= 365 * 86400:
+                raise HoltError("invalid", f"`delay` takes seconds from 0 to a year, not {delay!r}")
+            step = step._replace(fields=",".join(filter(None, [step.fields, f'"delay":{float(seconds)}'])))
+        self._outcome = step
+        self._fail_span("its handler has called nack" if error is None else error)
 
     def fail(self, why: object) -> None:
         """When the handler has ended, the job becomes a dead letter, whatever attempts it has left."""

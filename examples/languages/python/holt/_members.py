@@ -22,7 +22,7 @@ from ._io import BLOCKING, TICK, Io, now, run
 from ._polls import Polls
 from ._traced_body import TracedBody, with_carrier
 from ._tracing import Carrier, current_carrier
-from ._values import RefusedValue, encode, pack, unpack
+from ._values import Default, RefusedValue, encode, pack, unpack
 
 SILENCE = 2.0  # A member that is silent for so long is left. The time doubles with each round through the members.
 _WAIT_MAX = 20.0  # The API's limit for a long poll, and for the time-out of a call.
@@ -74,20 +74,24 @@ class Members:
 
     def __init__(
         self, urls: str | Sequence[str] = (), *, token: str | None = None, ca: str | None = None, timeout: float = 30,
-        text_keys: bool = False,
+        text_keys: bool = False, default: Default | None = None,
     ) -> None:
         """The defaults are HOLT_URL (URLs with commas between), HOLT_TOKEN and HOLT_CA (a PEM file). `timeout` limits each request.
 
-        With `text_keys`, keys that are numbers or booleans are sent and received as texts.
+        With `text_keys`, keys that are numbers or booleans are sent and received as texts. `default` converts an object that cannot be
+        sent, as that of json.dumps does.
         """
         if not isinstance(text_keys, bool):
             raise HoltError("invalid", f"`text_keys` is True or False, not {text_keys!r}")
+        if default is not None and not callable(default):
+            raise HoltError("invalid", f"`default` is a function, such as str, not {default!r}")
         urls = urls or os.getenv("HOLT_URL") or "http://127.0.0.1:8080"
         token = token or os.getenv("HOLT_TOKEN")
         if token and not token.strip().isprintable():
             raise HoltError("invalid", "the token has a control character; give the secret alone, on one line")
         self.timeout = timeout
         self._text_keys = text_keys
+        self._default = default
         self._hosts = [Host(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
         self._current = 0
         self._headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token.strip()}"} if token else {})
@@ -99,7 +103,7 @@ class Members:
     def _prepare(self, method: str, path: str, fields: Fields, once: bool) -> _Request:
         headers, body, wait = dict(self._headers), b"", _duration(path, fields)
         if method in _METHODS_WITH_BODY:
-            body = (fields if isinstance(fields, str) else encode(pack(fields or {}, self._text_keys))).encode()
+            body = (fields if isinstance(fields, str) else encode(pack(fields or {}, self._text_keys, self._default))).encode()
         elif fields and isinstance(fields, Mapping):
             query = {name: item if isinstance(item, str | bytes) else encode(item) for name, item in fields.items() if item is not None}
             path += ("&" if "?" in path else "?") + urlencode(query)

@@ -80,7 +80,8 @@ class AsyncQueue(_Queue["AsyncClient"]):
         """Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again."""
         fields = {"body": body, "id": id, "key": key, "tenant": tenant, "priority": priority, "delay": delay, "at": at}
         fields |= {"expires": expires, "expires_at": expires_at}
-        text = encode(pack({name: value for name, value in fields.items() if value is not None}, self.client._text_keys))
+        given = {name: value for name, value in fields.items() if value is not None}
+        text = encode(pack(given, self.client._text_keys, self.client._default))
         span = begin_send(self.name, tenant)
         if not span:
             return await self._enqueue(_Put(text, {}))

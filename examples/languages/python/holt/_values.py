@@ -1,14 +1,18 @@
 """Values on their way to and from JSON. One that plain JSON would change travels in the twin of its field, NAME_exact."""
 
 import base64
+import inspect
 import json
 import math
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from ._errors import HoltError
 
 _USER_FIELDS = {"body", "input", "key", "old", "payload", "result", "value", "values"}  # Inside these, NAME_exact is an ordinary name.
+_SCALARS = (str, int, float, bytes, bytearray, memoryview, type(None))
+
+Default = Callable[[Any], object]
 
 encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
 
@@ -28,14 +32,34 @@ def _is_plain(value: object) -> bool:
     elif isinstance(value, float):
         return math.isfinite(value)
     elif isinstance(value, dict):
-        return all([_is_plain(key) & _is_plain(item) & isinstance(key, str) for key, item in value.items()])
+        return all([_is_plain_key(key) & _is_plain(item) for key, item in value.items()])
     elif isinstance(value, list | tuple):
         return all([_is_plain(item) for item in value])
     elif isinstance(value, bytes | bytearray | memoryview):
         return False
+    elif inspect.iscoroutine(value):
+        raise ValueError("it has a coroutine; await it")
     elif value is not None:
-        raise ValueError(f"it has an object of type {type(value).__name__}; convert that to a dict, list, text, bytes or number")
+        advice = "convert that to a dict, list, text, bytes or number, or give connect() a `default` that does, such as default=str"
+        raise ValueError(f"it has an object of type {type(value).__name__}; {advice}")
     return True
+
+
+def _is_plain_key(key: object) -> bool:
+    if not isinstance(key, _SCALARS):
+        raise ValueError(f"a dict has a key of type {type(key).__name__}; convert that to a text or a number")
+    return _is_plain(key) and isinstance(key, str)
+
+
+def _with_default(value: object, default: Default) -> object:
+    """As in json.dumps, `default` gets no keys. It gets no coroutine either, because a text in its place would hide a missing await."""
+    if isinstance(value, list | tuple):
+        return [_with_default(item, default) for item in value]
+    if isinstance(value, dict):
+        return {key: _with_default(item, default) for key, item in value.items()}
+    if isinstance(value, _SCALARS) or inspect.iscoroutine(value):
+        return value
+    return _with_default(default(value), default)
 
 
 def _to_exact(value: object) -> object:
@@ -103,25 +127,27 @@ def _from_exact(form: object, text_keys: bool) -> object:
     return form
 
 
-def pack_field(name: str, value: object, text_keys: bool) -> tuple[str, object]:
+def pack_field(name: str, value: object, text_keys: bool, default: Default | None) -> tuple[str, object]:
     """The name and the form in which a field is sent."""
     try:
+        if default:
+            value = _with_default(value, default)
         if text_keys:
             value = _with_text_keys(value)
         return (name, value) if _is_plain(value) else (name + "_exact", _to_exact(value))
-    except ValueError as error:
+    except (TypeError, ValueError) as error:
         raise RefusedValue("invalid", f"`{name}` cannot be sent: {error}") from None
     except RecursionError:
         raise RefusedValue("invalid", f"`{name}` cannot be sent: it contains itself, or is nested too deeply") from None
 
 
-def pack(fields: Mapping[str, Any], text_keys: bool) -> dict[str, object]:
+def pack(fields: Mapping[str, Any], text_keys: bool, default: Default | None) -> dict[str, object]:
     """The fields of a request. Each of its `jobs` has twins of its own."""
-    packed = dict(pack_field(name, value, text_keys) for name, value in fields.items() if name != "jobs")
+    packed = dict(pack_field(name, value, text_keys, default) for name, value in fields.items() if name != "jobs")
     if "jobs" in fields:
         jobs = fields["jobs"]
         is_well_formed = isinstance(jobs, list | tuple) and all(isinstance(job, dict) for job in jobs)
-        packed["jobs"] = [pack(job, text_keys) for job in jobs] if is_well_formed else jobs
+        packed["jobs"] = [pack(job, text_keys, default) for job in jobs] if is_well_formed else jobs
     return packed
 
 

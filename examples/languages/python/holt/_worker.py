@@ -20,10 +20,11 @@ from ._batches import BATCH_MAX, Batches
 from ._errors import HoltError, is_transient
 from ._handlers import Abandoned, Handler, Runner, describe, holds_unstarted
 from ._io import ASYNCIO, BLOCKING, TICK, Io, now, run
-from ._job import GIVE_BACK, Job, Step, failure
+from ._job import GIVE_BACK, Job, Step, failure, not_kept
+from ._lost import LostHandlers
 from ._members import SILENCE, Members, path_of
 from ._threads import start, start_surely
-from ._values import encode, pack_field, unpack
+from ._values import RefusedValue, encode, pack_field, unpack
 
 _POLL = 1.0  # a long poll for jobs; a stop waits for its answer, which may hold leases
 _WATCH_PAUSE = 0.2  # A job that has run so long is watched for a cancel; also the least time between two such polls.
@@ -79,16 +80,18 @@ class Worker:
         self._reserve = {"wait": _POLL, "visibility": options.visibility, "worker": name}
         self._batches = Batches()
         self._runner = Runner(queue, handler, host)
-        self._changed = threading.Condition()  # guards the next six
+        self._changed = threading.Condition()  # guards the next seven
         self._arriving: list[_Claim] = []  # of jobs that are being downloaded
         self._held: set[_Lease] = set()
         self._revoked: set[_Lease] = set()  # of canceled jobs whose handlers still run
         self._running = 0  # handlers
+        self._lost = LostHandlers(options.workers, options.drain)
         self._reporting: set[_Lease] = set()  # whose outcomes the cluster has not confirmed
         self._cut_at = math.inf  # the end of `drain`, once the worker stops
         self._is_taking = True
         self._watch_at = 0.0  # the earliest time of the next poll for cancels
         self._is_cut_off = False  # a warning has said that no member answers
+        self._has_dropped_result = False  # A warning has said that a result was not kept.
         self._ended = threading.Event()
         self._error: Exception | None = None
         _signals.enlist(self, options.signals)
@@ -103,7 +106,7 @@ class Worker:
             _signals.release()
 
     def wait(self) -> None:
-        """Wait until the worker has stopped. Raises the error that has stopped it, such as a refused token."""
+        """Wait until the worker has stopped. Raises the error that has stopped it, such as a refused token or hung handlers."""
         run(self._wait(BLOCKING))
 
     async def _wait(self, io: Io) -> None:
@@ -198,6 +201,7 @@ class Worker:
             if isinstance(error, Abandoned) and not lease.job.signal.is_set():  # The handler's loop has ended.
                 self._stop()
             self._running -= 1
+            self._lost.discard(lease.job)
             self._let_go(lease)
             self._end(lease, outcome)
             self._changed.notify_all()
@@ -221,15 +225,20 @@ class Worker:
         if isinstance(result, map):
             return self._fail(job, "the handler has returned a `map`, whose function has not run; use a list")
         try:
-            field, form = pack_field("results", result, self._client._text_keys)
+            field, form = pack_field("results", result, self._client._text_keys, self._client._default)
             return Step("ack", result=encode(form), result_field=field)  # The queue may have got `keep` meanwhile.
         except Exception as refusal:
             if holds_unstarted(result):
                 return self._fail(job, "the handler has returned coroutines that have not run; await them, as with asyncio.gather")
-            if not lease.has_result:
-                return Step("ack")
-            job._fail_span("its result is no JSON value")  # The refusal quotes the result, which must stay out of a span.
-            return failure("fail", f"its result is no JSON value: {refusal}")
+            return self._without_result(lease, refusal.message if isinstance(refusal, RefusedValue) else describe(refusal))
+
+    def _without_result(self, lease: _Lease, why: str) -> Step:
+        """The job is done, because a failure would repeat or undo its work. Those who ask for its result are told why there is none."""
+        with self._changed:
+            if lease.has_result and not (self._has_dropped_result or lease.job.signal.is_set()):
+                self._has_dropped_result = True
+                self._warn(f"job {lease.job.id} is done, but the result was not kept: {why}")
+        return not_kept(why)
 
     def _fail(self, job: Job, why: str) -> Step:
         self._warn(f"job {job.id} has failed: {why}")
@@ -247,10 +256,11 @@ class Worker:
                     self._renew(claim)
                 for lease in list(self._held):
                     self._tend(lease)
+                self._tend_lost()
                 if now() >= self._cut_at:
                     for lease in list(self._revoked):
                         self._let_go(lease)
-                self._changed.wait_for(lambda: self._held or self._arriving or self._reporting or self._is_stopping())
+                self._changed.wait_for(lambda: self._held or self._arriving or self._reporting or self._lost or self._is_stopping())
                 self._changed.wait_for(lambda: False, TICK)
             if self._reporting:
                 self._warn(f"the cluster has not confirmed the end of {len(self._reporting)} jobs; they come again when their leases end")
@@ -273,6 +283,22 @@ class Worker:
             self._watch_at = math.inf
             with suppress(RuntimeError):  # Without a thread, renewals find the cancels.
                 start(partial(self._watch, {each.text: each for each in list(self._held)[:_WATCH_MAX]}))
+
+    def _tend_lost(self) -> None:
+        """Python cannot end a thread, so only a new process gets the places of hung handlers back."""
+        if self._is_stopping():
+            return
+        if self._lost.is_stalled(now()):
+            why = f"the worker has stopped, because {self._lost.describe()}; restart the process, and give the handler's calls a timeout"
+            self._warn(why + self._lost_stacks())
+            self._error = HoltError("timeout", f"queue '{self._name}': {why}")
+            self._cut_at = now()
+            self._changed.notify_all()
+        elif self._lost.take_warning(now()):
+            self._warn(self._lost.describe() + self._lost_stacks())
+
+    def _lost_stacks(self) -> str:
+        return "".join(f"\nThe handler of job {job.id} is at:\n{self._runner.stack_of(job).rstrip()}" for job in self._lost.oldest())
 
     def _watch(self, leases: dict[str, _Lease]) -> None:
         """One long poll. The cancel of any running job ends it, so a job that begins meanwhile needs no poll of its own."""
@@ -324,6 +350,7 @@ class Worker:
             if span := lease.job._span:  # The handler may never return. An export must not hold up the renewals.
                 span.fail(HoltError("canceled", f"job {lease.job.id} {why}"))
                 start_surely(span.end)
+            self._lost.add(lease.job, lease.timeout, now())
             self._runner.cancel(lease.job)
             self._end(lease, outcome)
 
@@ -348,9 +375,8 @@ class Worker:
                 self._report(lease, outcome)
             elif isinstance(error, HoltError) and error.status == 413 and outcome.traceback:
                 self._report(lease, outcome._replace(traceback=""))  # The traceback has made the request too large.
-            elif isinstance(error, HoltError) and error.status in (400, 413) and outcome.result != "null":
-                refused = failure("fail", f"its result was refused: {error}")
-                self._report(lease, refused if lease.has_result else Step("ack", result="null"))
+            elif isinstance(error, HoltError) and error.status in (400, 413) and outcome.has_result():
+                self._report(lease, self._without_result(lease, f"the member has refused it: {error}"))
             elif error:
                 self._warn(f"job {lease.job.id} may run again: {error}")
             elif not (answer.result() or lease.job.signal.is_set()):

@@ -1,5 +1,6 @@
 """Starts, steers and lists the runs of a workflow."""
 
+import math
 from typing import TYPE_CHECKING, Any, Generic, Literal, NotRequired, TypedDict, TypeVar, cast
 
 from ._errors import HoltError
@@ -207,17 +208,18 @@ class AsyncWorkflow(_Workflow["AsyncClient"]):
         prefix: str | None = None,
         since: float | None = None,
         before: float | None = None,
-        count: int = 100,
+        count: int | None = None,
     ) -> list[RunSummary]:
-        """The first `count` open runs, or those of one state and tenant. `prefix` selects by id, `since` and `before` by the end."""
+        """All open runs, or those of one state and tenant; at most `count`. `prefix` selects by id, `since` and `before` by the end."""
+        limit = math.inf if count is None else count
         selection = {"state": state, "tenant": tenant, "prefix": prefix, "since": since, "before": before}
         runs: list[RunSummary] = []
         after = None
         while True:
-            page = await self._ask("GET", "runs", after=after, count=min(count - len(runs), 1000), **selection)
+            page = await self._ask("GET", "runs", after=after, count=min(limit - len(runs), 1000), **selection)
             runs += page["runs"]
             after = page.get("cursor")
-            if len(runs) >= count or not (page["has_more"] and after):
+            if len(runs) >= limit or not (page["has_more"] and after):
                 return runs
 
     async def page(

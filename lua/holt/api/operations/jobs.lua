@@ -200,6 +200,27 @@ local function sift(held, has_stopped)
   end
 end
 
+---@param list any[]|nil It has an item or null for each lease.
+---@param place integer
+---@return boolean
+local function is_given(list, place)
+  return list ~= nil and list[place] ~= json.null
+end
+
+---@param request table Of an ack.
+local function check_results(request)
+  for _, name in ipairs { "results", "not_kept" } do
+    if request[name] and #request[name] ~= #request.leases then
+      fail("invalid", "'%s' has %d items for %d leases; give null for a job that has none", name, #request[name], #request.leases)
+    end
+  end
+  for i = 1, #request.leases do
+    if is_given(request.not_kept, i) and is_given(request.results, i) then
+      fail("invalid", "'leases[%d]' has both a result and a reason in 'not_kept'; give one of them", i - 1)
+    end
+  end
+end
+
 ---Do one step with each lease that still holds, in one transaction.
 ---@param call holt.api.Call
 ---@param request table
@@ -215,6 +236,9 @@ local function finish(call, request, step, argument)
       local job, err = queue:attach(lease)
       held[i] = job or error(err, 0)
       jobs.set_traceback(held[i], request.traceback)
+      if is_given(request.not_kept, i) then
+        jobs.set_not_kept(held[i], request.not_kept[i])
+      end
       is_taken[lease] = step ~= "extend"
     end
   end
@@ -318,17 +342,19 @@ return {
     summary = "Finish jobs.",
     request = schema.object({ name = NAME, leases = LEASES,
       results = schema.list("For each lease a result, or null. A queue with the option `keep` keeps them, up to 256 KiB each.", {}),
+      not_kept = schema.list("For each lease null, or why its result cannot be sent. That job is done, and a run that awaits it is stuck.",
+        { type = { "string", "null" } }),
     }, "name", "leases"),
     answer = LOST,
     run = function(call, request)
       local results = request.results
-      if not results and not call.caller.key then
+      if not (results or request.not_kept or call.caller.key) then
         return acknowledge(call, request)
-      elseif results and #results ~= #request.leases then
-        fail("invalid", "'results' has %d items for %d leases; give null for a job without a result", #results, #request.leases)
       end
-      return finish(call, request, "ack", results and function(i)
-        return results[i] == json.null and {} or { result = results[i] }
+      check_results(request)
+      -- An ack without options takes a short path in C, which does not look for a reason.
+      return finish(call, request, "ack", (results or request.not_kept) and function(i)
+        return is_given(results, i) and { result = results[i] } or {}
       end)
     end,
   },

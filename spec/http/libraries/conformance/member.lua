@@ -115,7 +115,7 @@ function arrived(name)
   if entry then
     note(name, "entry", entry.value)
   end
-  if outcome.state == "done" then
+  if outcome.state == "done" and not outcome.error then
     note(name, "result", outcome.result)
   end
   return seen[name]
