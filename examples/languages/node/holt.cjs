@@ -36,6 +36,7 @@ __export(index_exports, {
   HoltError: () => HoltError,
   Job: () => Job,
   Queue: () => Queue,
+  SharedMap: () => SharedMap,
   TestNode: () => TestNode,
   Worker: () => Worker,
   Workflow: () => Workflow,
@@ -652,6 +653,23 @@ function pathOf(kind, name) {
   }
   return `/${kind}s/${encodeURIComponent(name)}`;
 }
+var CONDITIONS = { PUT: ["If-Match", "If-None-Match"], DELETE: ["If-Match"] };
+function splitConditions(method, path, fields) {
+  const conditions = {};
+  if (typeof fields !== "object" || !path.startsWith("/maps/")) return { conditions, rest: fields };
+  let rest = fields;
+  for (const header of CONDITIONS[method] ?? []) {
+    const names = [header, header.toLowerCase().replaceAll("-", "_")].filter((name) => name in fields);
+    if (names.length === 0) continue;
+    const tags = names.map((name) => fields[name]).filter((tag) => tag != null).map(String);
+    if (tags.length > 1 || !tags.every((tag) => /^[!-~]+$/.test(tag))) {
+      throw new HoltError("invalid", `\`${header}\` takes one ETag, not ${tags.map((tag) => (0, import_node_util2.inspect)(tag)).join(" and ")}`);
+    }
+    if (tags.length > 0) conditions[header] = tags[0];
+    rest = Object.fromEntries(Object.entries(rest).filter(([name]) => !names.includes(name)));
+  }
+  return { conditions, rest };
+}
 var Members = class {
   #hosts;
   #current = 0;
@@ -664,14 +682,15 @@ var Members = class {
     this.access = access;
   }
   /**
-   * @param {Omit<Outgoing, "headers"> & { tracedBody?: string }} outgoing `tracedBody` is `body` with the fields of a trace.
+   * @param {Omit<Outgoing, "headers"> & { tracedBody?: string, conditions?: Record<string, string> }} outgoing `tracedBody` is `body`
+   *   with the fields of a trace. `conditions` are further headers.
    * @param {{ once?: boolean, wait?: number, silence?: number, goesOn?: GoesOn, context?: Context }} options `wait` is the time that the
    *   operation may take. Without `context`, the request belongs to no trace.
    * @returns {Promise<Reply>}
    */
-  send({ method, path, body = "", tracedBody = body, onLate, onArriving }, options) {
+  send({ method, path, body = "", tracedBody = body, conditions, onLate, onArriving }, options) {
     const { once = false, wait = 0, silence = SILENCE, goesOn = () => true, context = UNTRACED } = options;
-    const headers = { ...this.#headers, ...carrierOf(context) };
+    const headers = { ...this.#headers, ...conditions, ...carrierOf(context) };
     if (once && method !== "GET") {
       headers["Idempotency-Key"] = (0, import_node_crypto.randomUUID)();
       headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
@@ -1491,14 +1510,15 @@ var Members = class {
     this.access = access;
   }
   /**
-   * @param {Omit<Outgoing, "headers"> & { tracedBody?: string }} outgoing \`tracedBody\` is \`body\` with the fields of a trace.
+   * @param {Omit<Outgoing, "headers"> & { tracedBody?: string, conditions?: Record<string, string> }} outgoing \`tracedBody\` is \`body\`
+   *   with the fields of a trace. \`conditions\` are further headers.
    * @param {{ once?: boolean, wait?: number, silence?: number, goesOn?: GoesOn, context?: Context }} options \`wait\` is the time that the
    *   operation may take. Without \`context\`, the request belongs to no trace.
    * @returns {Promise<Reply>}
    */
-  send({ method, path, body = "", tracedBody = body, onLate, onArriving }, options) {
+  send({ method, path, body = "", tracedBody = body, conditions, onLate, onArriving }, options) {
     const { once = false, wait = 0, silence = SILENCE, goesOn = () => true, context = UNTRACED } = options;
-    const headers = { ...this.#headers, ...carrierOf(context) };
+    const headers = { ...this.#headers, ...conditions, ...carrierOf(context) };
     if (once && method !== "GET") {
       headers["Idempotency-Key"] = (0, import_node_crypto.randomUUID)();
       headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
@@ -2196,6 +2216,94 @@ var Queue = class {
   };
 };
 
+// src/shared-map.mjs
+var import_node_util7 = require("node:util");
+function checkMapKey(key) {
+  if (typeof key === "string" || import_node_util7.types.isUint8Array(key)) return;
+  throw new HoltError("invalid", `the key of a map is a text or bytes, not ${(0, import_node_util7.inspect)(key, { depth: 0 })}; convert it with String()`);
+}
+function conditionOf(options) {
+  if (!("revision" in options)) return {};
+  const { revision } = options;
+  if (!Number.isSafeInteger(revision) || Number(revision) < 0) {
+    throw new HoltError("invalid", `\`revision\` is that of an entry, not ${(0, import_node_util7.inspect)(revision)}; for a key that is absent, call insert()`);
+  }
+  return { "If-Match": `"${revision}"` };
+}
+var SharedMap = class {
+  /** @param {Client} client @param {string} name */
+  constructor(client, name) {
+    this.client = client;
+    this.name = name;
+  }
+  /** The value of a key, or null. @param {MapKey} key @returns {Promise<Value | null>} */
+  async get(key) {
+    return (await this.entry(key))?.value ?? null;
+  }
+  /** The value of a key with its revision, or null. @param {MapKey} key @returns {Promise<MapEntry<Value> | null>} */
+  async entry(key) {
+    try {
+      const { value, revision } = await this.#ask("GET", key, {});
+      return { key, value, revision };
+    } catch (error) {
+      if (error instanceof HoltError && error.code === "not_found") return null;
+      throw error;
+    }
+  }
+  /**
+   * Set the value of a key, and return its new revision. With `revision`, throws "contended" unless the entry still has it.
+   * @param {MapKey} key @param {Value} value @param {{ ttl?: number, revision?: number }} [options] @returns {Promise<number>}
+   */
+  async set(key, value, options = {}) {
+    checkOptions(options, ["ttl", "revision"]);
+    return this.#write(key, value, { ttl: options.ttl, ...conditionOf(options) });
+  }
+  /**
+   * Set a key that is absent. False: the map has this key.
+   * @param {MapKey} key @param {Value} value @param {{ ttl?: number }} [options] @returns {Promise<boolean>}
+   */
+  async insert(key, value, options = {}) {
+    checkOptions(options, ["ttl"]);
+    try {
+      await this.#write(key, value, { ttl: options.ttl, "If-None-Match": "*" });
+      return true;
+    } catch (error) {
+      if (error instanceof HoltError && error.code === "exists") return false;
+      throw error;
+    }
+  }
+  /**
+   * Remove a key. False: it was absent. With `revision`, throws "contended" unless the entry still has it.
+   * @param {MapKey} key @param {{ revision?: number }} [options] @returns {Promise<boolean>}
+   */
+  async remove(key, options = {}) {
+    checkOptions(options, ["revision"]);
+    return !(await this.#ask("DELETE", key, conditionOf(options))).was_absent;
+  }
+  /**
+   * A snapshot of entries in the order of their keys, by default 100. For the next page, pass the last key as `after`.
+   * @param {{ prefix?: MapKey, after?: MapKey, limit?: number }} [options] @returns {Promise<MapPage<Value>>}
+   */
+  async page(options = {}) {
+    checkOptions(options, ["prefix", "after", "limit"]);
+    [options.prefix, options.after].filter((key) => key != null).forEach(checkMapKey);
+    return this.client.request("GET", `${pathOf("map", this.name)}/entries`, options);
+  }
+  /** @param {MapKey} key @param {Value} value @param {object} fields @returns {Promise<number>} */
+  async #write(key, value, fields) {
+    if (value == null) throw new HoltError("invalid", `a map cannot hold ${value}; to delete the entry, call remove()`);
+    return (await this.#ask("PUT", key, { value, ...fields })).revision;
+  }
+  /**
+   * The key goes into the query, since clients and proxies change a path with such parts as "..".
+   * @param {string} method @param {MapKey} key @param {object} fields
+   */
+  #ask(method, key, fields) {
+    checkMapKey(key);
+    return this.client.request(method, `${pathOf("map", this.name)}/entry?${encodeQuery({ key })}`, fields);
+  }
+};
+
 // src/workflow.mjs
 var import_promises5 = require("node:timers/promises");
 var WITHOUT_RESULT = { failed: "has failed", canceled: "was canceled", stuck: "is stuck" };
@@ -2387,6 +2495,11 @@ var Client = class {
     if (options !== void 0) throw new HoltError("invalid", "workflow() takes only a name; its options and function are written in Lua");
     return new Workflow(this, name);
   }
+  /** @template [Value=any] @param {string} name @param {never} [options] @returns {SharedMap<Value>} */
+  map(name, options) {
+    if (options !== void 0) throw new HoltError("invalid", "map() takes only a name; give `ttl` to each set() or insert()");
+    return new SharedMap(this, name);
+  }
   /** @param {string} name @param {never} [options] */
   emitter(name, options) {
     if (options !== void 0) throw new HoltError("invalid", "emitter() takes only a name; its options are written in Lua");
@@ -2416,13 +2529,16 @@ var Client = class {
    */
   async _request(method, path, fields, { once, silence, goesOn, context, storesContext }) {
     refusePromiseOrError(fields);
+    const { conditions, rest } = splitConditions(method, path, fields);
+    fields = rest;
     const given = typeof fields === "string" ? tryParse(fields) ?? {} : fields;
     const wait = durationOf(path, given);
     let body;
     if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : encodeFields(fields, this._log);
     else if (Object.keys(given).length > 0) path += (path.includes("?") ? "&" : "?") + encodeQuery(given);
     const tracedBody = storesContext && body ? withCarrier(body, carrierOf(context)) : body;
-    const { text, answer } = await this._members.send({ method, path, body, tracedBody }, { once, wait, silence, goesOn, context });
+    const outgoing = { method, path, body, tracedBody, conditions };
+    const { text, answer } = await this._members.send(outgoing, { once, wait, silence, goesOn, context });
     return decodeAnswer(text, answer, this._textKeys);
   }
   /** Close the connections. Idle ones do not keep the process alive. */
@@ -2553,6 +2669,7 @@ async function startNode(context, options = {}) {
   HoltError,
   Job,
   Queue,
+  SharedMap,
   TestNode,
   Worker,
   Workflow,

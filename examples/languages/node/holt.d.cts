@@ -187,6 +187,62 @@ export type Settings = {
     name: string;
     signals: boolean;
 };
+/**
+ * Values by key, the same on all members. A map that does not exist yet is empty.
+ * @template [Value=any]
+ */
+export class SharedMap<Value = any> {
+    /** @param {Client} client @param {string} name */
+    constructor(client: Client, name: string);
+    client: Client;
+    name: string;
+    /** The value of a key, or null. @param {MapKey} key @returns {Promise<Value | null>} */
+    get(key: MapKey): Promise<Value | null>;
+    /** The value of a key with its revision, or null. @param {MapKey} key @returns {Promise<MapEntry<Value> | null>} */
+    entry(key: MapKey): Promise<MapEntry<Value> | null>;
+    /**
+     * Set the value of a key, and return its new revision. With `revision`, throws "contended" unless the entry still has it.
+     * @param {MapKey} key @param {Value} value @param {{ ttl?: number, revision?: number }} [options] @returns {Promise<number>}
+     */
+    set(key: MapKey, value: Value, options?: {
+        ttl?: number;
+        revision?: number;
+    }): Promise<number>;
+    /**
+     * Set a key that is absent. False: the map has this key.
+     * @param {MapKey} key @param {Value} value @param {{ ttl?: number }} [options] @returns {Promise<boolean>}
+     */
+    insert(key: MapKey, value: Value, options?: {
+        ttl?: number;
+    }): Promise<boolean>;
+    /**
+     * Remove a key. False: it was absent. With `revision`, throws "contended" unless the entry still has it.
+     * @param {MapKey} key @param {{ revision?: number }} [options] @returns {Promise<boolean>}
+     */
+    remove(key: MapKey, options?: {
+        revision?: number;
+    }): Promise<boolean>;
+    /**
+     * A snapshot of entries in the order of their keys, by default 100. For the next page, pass the last key as `after`.
+     * @param {{ prefix?: MapKey, after?: MapKey, limit?: number }} [options] @returns {Promise<MapPage<Value>>}
+     */
+    page(options?: {
+        prefix?: MapKey;
+        after?: MapKey;
+        limit?: number;
+    }): Promise<MapPage<Value>>;
+}
+export type MapKey = string | Uint8Array;
+export type MapEntry<Value = any> = {
+    key: MapKey;
+    value: Value;
+    revision: number;
+};
+export type MapPage<Value = any> = {
+    entries: MapEntry<Value>[];
+    has_more: boolean;
+    revision: number;
+};
 /** The runs of a workflow, whose function is written in Lua. A call for an unknown run throws "not_found", except `get`. */
 export class Workflow {
     /** @param {Client} client @param {string} name */
@@ -389,6 +445,8 @@ export class Client {
     queue(name: string, options?: never): Queue;
     /** @param {string} name @param {never} [options] */
     workflow(name: string, options?: never): Workflow;
+    /** @template [Value=any] @param {string} name @param {never} [options] @returns {SharedMap<Value>} */
+    map<Value = any>(name: string, options?: never): SharedMap<Value>;
     /** @param {string} name @param {never} [options] */
     emitter(name: string, options?: never): Emitter;
     /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */

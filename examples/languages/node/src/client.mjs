@@ -6,8 +6,9 @@ import { encodeFields, encodeQuery, refusePromiseOrError } from "./encode.mjs";
 import { checkOptions, HoltError } from "./errors.mjs";
 import { tryParse } from "./exchange.mjs";
 import { logToConsole } from "./log.mjs";
-import { Members } from "./members.mjs";
+import { Members, splitConditions } from "./members.mjs";
 import { Queue } from "./queue.mjs";
+import { SharedMap } from "./shared-map.mjs";
 import { WAIT_MAX } from "./time.mjs";
 import { withCarrier } from "./traced-body.mjs";
 import { activeContext, carrierOf } from "./tracing.mjs";
@@ -72,6 +73,12 @@ export class Client {
     return new Workflow(this, name);
   }
 
+  /** @template [Value=any] @param {string} name @param {never} [options] @returns {SharedMap<Value>} */
+  map(name, options) {
+    if (options !== undefined) throw new HoltError("invalid", "map() takes only a name; give `ttl` to each set() or insert()");
+    return new SharedMap(this, name);
+  }
+
   /** @param {string} name @param {never} [options] */
   emitter(name, options) {
     if (options !== undefined) throw new HoltError("invalid", "emitter() takes only a name; its options are written in Lua");
@@ -104,13 +111,16 @@ export class Client {
    */
   async _request(method, path, fields, { once, silence, goesOn, context, storesContext }) {
     refusePromiseOrError(fields);
+    const { conditions, rest } = splitConditions(method, path, fields);
+    fields = rest;
     const given = typeof fields === "string" ? tryParse(fields) ?? {} : fields;
     const wait = durationOf(path, given);
     let body;
     if (["POST", "PUT", "PATCH"].includes(method)) body = typeof fields === "string" ? fields : encodeFields(fields, this._log);
     else if (Object.keys(given).length > 0) path += (path.includes("?") ? "&" : "?") + encodeQuery(given);
     const tracedBody = storesContext && body ? withCarrier(body, carrierOf(context)) : body;
-    const { text, answer } = await this._members.send({ method, path, body, tracedBody }, { once, wait, silence, goesOn, context });
+    const outgoing = { method, path, body, tracedBody, conditions };
+    const { text, answer } = await this._members.send(outgoing, { once, wait, silence, goesOn, context });
     return decodeAnswer(text, answer, this._textKeys);
   }
 

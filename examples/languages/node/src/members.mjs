@@ -17,7 +17,7 @@ import { carrierOf, UNTRACED, withContext } from "./tracing.mjs";
 
 /**
  * A number, or an object with a text of its own, also serves as a name.
- * @param {"queue" | "workflow" | "emitter"} kind @param {string} name
+ * @param {"queue" | "workflow" | "map" | "emitter"} kind @param {string} name
  */
 export function pathOf(kind, name) {
   const hasNoText = typeof name === "object" && /^\[object \w+\]$/.test(String(name));
@@ -26,6 +26,31 @@ export function pathOf(kind, name) {
     throw new HoltError("invalid", `the name of ${kind === "emitter" ? "an" : "a"} ${kind} is a text, not ${inspect(name, { depth: -1 })}`);
   }
   return `/${kind}s/${encodeURIComponent(name)}`;
+}
+
+/** @type {Record<string, string[] | undefined>} The headers that a write of a map's entry takes. */
+const CONDITIONS = { PUT: ["If-Match", "If-None-Match"], DELETE: ["If-Match"] };
+
+/**
+ * The headers among the fields, and the rest. Other operations would ignore such a header, so they get a field, which they refuse.
+ * @param {string} method @param {string} path @param {Record<string, any> | string} fields
+ */
+export function splitConditions(method, path, fields) {
+  /** @type {Record<string, string>} */
+  const conditions = {};
+  if (typeof fields !== "object" || !path.startsWith("/maps/")) return { conditions, rest: fields };
+  let rest = fields;
+  for (const header of CONDITIONS[method] ?? []) {
+    const names = [header, header.toLowerCase().replaceAll("-", "_")].filter((name) => name in fields);
+    if (names.length === 0) continue;
+    const tags = names.map((name) => fields[name]).filter((tag) => tag != null).map(String);
+    if (tags.length > 1 || !tags.every((tag) => /^[!-~]+$/.test(tag))) {
+      throw new HoltError("invalid", `\`${header}\` takes one ETag, not ${tags.map((tag) => inspect(tag)).join(" and ")}`);
+    }
+    if (tags.length > 0) conditions[header] = tags[0];
+    rest = Object.fromEntries(Object.entries(rest).filter(([name]) => !names.includes(name)));
+  }
+  return { conditions, rest };
 }
 
 export class Members {
@@ -42,15 +67,16 @@ export class Members {
   }
 
   /**
-   * @param {Omit<Outgoing, "headers"> & { tracedBody?: string }} outgoing `tracedBody` is `body` with the fields of a trace.
+   * @param {Omit<Outgoing, "headers"> & { tracedBody?: string, conditions?: Record<string, string> }} outgoing `tracedBody` is `body`
+   *   with the fields of a trace. `conditions` are further headers.
    * @param {{ once?: boolean, wait?: number, silence?: number, goesOn?: GoesOn, context?: Context }} options `wait` is the time that the
    *   operation may take. Without `context`, the request belongs to no trace.
    * @returns {Promise<Reply>}
    */
-  send({ method, path, body = "", tracedBody = body, onLate, onArriving }, options) {
+  send({ method, path, body = "", tracedBody = body, conditions, onLate, onArriving }, options) {
     const { once = false, wait = 0, silence = SILENCE, goesOn = () => true, context = UNTRACED } = options;
     /** @type {Record<string, string>} */
-    const headers = { ...this.#headers, ...carrierOf(context) };
+    const headers = { ...this.#headers, ...conditions, ...carrierOf(context) };
     if (once && method !== "GET") {
       headers["Idempotency-Key"] = randomUUID();
       headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));

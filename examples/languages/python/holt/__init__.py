@@ -1,4 +1,4 @@
-"""Jobs, workflows and emitters of a holt cluster, over its HTTP API. The manual is docs/use/languages.md. Times are seconds.
+"""Jobs, workflows, maps and emitters of a holt cluster, over its HTTP API. The manual is docs/use/languages.md. Times are seconds.
 
 Each call is written once, as a coroutine. AsyncClient runs it on asyncio. Client runs it on blocking sockets, in any thread.
 """
@@ -7,13 +7,15 @@ from ._client import AsyncClient, Client
 from ._emitter import AsyncEmitter, Emitter, NodeFailure, Published, Subscriber
 from ._errors import HoltError
 from ._job import Job
+from ._map import AsyncMap, Map, MapEntry, MapPage
 from ._queue import AsyncQueue, Queue
 from ._worker import AsyncWorker, Worker
 from ._workflow import AsyncWorkflow, Run, RunCounts, RunPage, RunState, RunStep, RunSummary, Workflow
 
 __all__ = [
-    "AsyncClient", "AsyncEmitter", "AsyncQueue", "AsyncWorker", "AsyncWorkflow", "Client", "Emitter", "HoltError", "Job", "NodeFailure",
-    "Published", "Queue", "Run", "RunCounts", "RunPage", "RunState", "RunStep", "RunSummary", "Subscriber", "Worker", "Workflow", "connect",
+    "AsyncClient", "AsyncEmitter", "AsyncMap", "AsyncQueue", "AsyncWorker", "AsyncWorkflow", "Client", "Emitter", "HoltError", "Job", "Map",
+    "MapEntry", "MapPage", "NodeFailure", "Published", "Queue", "Run", "RunCounts", "RunPage", "RunState", "RunStep", "RunSummary",
+    "Subscriber", "Worker", "Workflow", "connect",
 ]
 
 connect = Client

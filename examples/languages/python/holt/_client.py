@@ -4,6 +4,7 @@ from typing import Self
 
 from ._emitter import AsyncEmitter, Emitter
 from ._io import ASYNCIO, BLOCKING, blocking
+from ._map import AsyncMap, Map
 from ._members import Members
 from ._queue import AsyncQueue, Queue
 from ._workflow import AsyncWorkflow, RunCounts, Workflow
@@ -21,6 +22,9 @@ class AsyncClient(Members):
 
     def workflow(self, name: str) -> AsyncWorkflow:
         return AsyncWorkflow(self, name)
+
+    def map(self, name: str) -> AsyncMap:
+        return AsyncMap(self, name)
 
     def emitter(self, name: str) -> AsyncEmitter:
         return AsyncEmitter(self, name)
@@ -49,6 +53,9 @@ class Client(Members):
 
     def workflow(self, name: str) -> Workflow:
         return Workflow(self, name)
+
+    def map(self, name: str) -> Map:
+        return Map(self, name)
 
     def emitter(self, name: str) -> Emitter:
         return Emitter(self, name)

@@ -4,6 +4,7 @@ import json
 import math
 import os
 import random
+import re
 import ssl
 import string
 import uuid
@@ -28,6 +29,7 @@ SILENCE = 2.0  # A member that is silent for so long is left. The time doubles w
 _WAIT_MAX = 20.0  # The API's limit for a long poll, and for the time-out of a call.
 _SLOW_BYTES_PER_SECOND = 64 * 1024  # Buffers hide the progress of an upload, so it gets the time that it needs on such a link.
 _METHODS_WITH_BODY = ("POST", "PUT", "PATCH")
+_CONDITIONS = {"PUT": ("If-Match", "If-None-Match"), "DELETE": ("If-Match",)}  # The headers that a write of a map's entry takes.
 
 GoesOn = Callable[[HoltError, bool], bool]
 Fields = Mapping[str, Any] | str | None
@@ -44,10 +46,25 @@ class _Request(NamedTuple):
 
 
 def path_of(kind: str, name: str) -> str:
-    """The path of a "queue", a "workflow" or an "emitter"."""
+    """The path of a "queue", a "workflow", a "map" or an "emitter"."""
     if not isinstance(name, str | bytes):
         raise RefusedValue("invalid", f"the name of {'an' if kind == 'emitter' else 'a'} {kind} is a text, not {name!r}")
     return f"/{kind}s/{quote(name, safe='')}"
+
+
+def _split_conditions(method: str, path: str, fields: Fields) -> tuple[dict[str, str], Fields]:
+    """The headers among the fields, and the rest. Other operations would ignore such a header, so they get a field, which they refuse."""
+    if not isinstance(fields, Mapping) or not path.startswith("/maps/"):
+        return {}, fields
+    headers, rest = {}, dict(fields)
+    for header in _CONDITIONS.get(method, ()):
+        given = [rest.pop(name, None) for name in (header, header.lower().replace("-", "_"))]
+        tags = [str(tag) for tag in given if tag is not None]
+        if len(tags) > 1 or not all(re.fullmatch("[!-~]+", tag) for tag in tags):
+            raise RefusedValue("invalid", f"`{header}` takes one ETag, not {' and '.join(map(repr, tags))}")
+        if tags:
+            headers[header] = tags[0]
+    return headers, rest
 
 
 def _runs_handlers(path: str) -> bool:
@@ -101,7 +118,8 @@ class Members:
         self._polls = Polls()
 
     def _prepare(self, method: str, path: str, fields: Fields, once: bool) -> _Request:
-        headers, body, wait = dict(self._headers), b"", _duration(path, fields)
+        conditions, fields = _split_conditions(method, path, fields)
+        headers, body, wait = self._headers | conditions, b"", _duration(path, fields)
         if method in _METHODS_WITH_BODY:
             body = (fields if isinstance(fields, str) else encode(pack(fields or {}, self._text_keys, self._default))).encode()
         elif fields and isinstance(fields, Mapping):
