@@ -103,7 +103,7 @@ end
 ---@return holt.HandlerFigures[]
 local function alerting_handlers(status)
   return lists.filter(status.handlers, function(record)
-    return not (record.kind == "owner" and lists.find_by(status.failing_owners, "map", record.name))
+    return not (record.kind == "owner" and lists.find_by(status.failing_owners or {}, "map", record.name))
   end)
 end
 
@@ -294,7 +294,7 @@ return function(node, status, seen, rules)
     add("error", "duplicate_client", "%s", duplicates.sentence(duplicate))
   end
   of_fleet(add, node, rules)
-  owners.alert(add, status.failing_owners, rules)
+  owners.alert(add, status.failing_owners or {}, rules)
   handlers.alert(add, alerting_handlers(status), seen, now)
   copies.alert(add_as, status.copies)
   outboxes.alert(add, status.outboxes)
