@@ -36,7 +36,12 @@ describe("a workflow that an outbox feeds", function()
   scenario("is held after all members were down, although the clients have stayed up", function(s, db)
     for _, name in ipairs(MEMBERS) do s:crash(name) end
     for _, name in ipairs(MEMBERS) do s:restart(name) end
-    assert.equal("outbox", start_second(s).held_by.kind)
+    local run = start_second(s)
+    if run.timeline[#run.timeline].state == "working" then -- The worker has just taken the run to check the hold, and gives it back.
+      s:run(0.5)
+      run = s:eval("c1", "billing:get('second')")
+    end
+    assert.equal("outbox", run.held_by.kind)
     db:start()
     s:run(60)
     assert.equal("done", s:eval("c1", "billing:get('second').state"))
