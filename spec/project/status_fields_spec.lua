@@ -5,7 +5,8 @@ local lists = require("holt.util.lists")
 
 -- The listed fields that need more than the nodes of this spec have: a script, a fault, TLS, a connector or a write of a client.
 local NOT_SHOWN = {
-  ["holt.NodeStatus"] = { "certificate", "data", "data_deleted", "data_is_new", "duplicate_clients", "outboxes", "script", "tracing" },
+  ["holt.NodeStatus"] = { "certificate", "data", "data_deleted", "data_is_new", "duplicate_clients", "held_timeouts", "outboxes", "script",
+    "tracing" },
   ["holt.ClusterStatus"] = { "health_reason", "problem", "session" },
 }
 
