@@ -22,6 +22,7 @@ local function start_node(reader)
   assert.equal(0, (reader:try("holt eval 'assert(node:ready(10))'")))
 end
 
+WORDS["docs/use/journal-signals.md"] = { not_run = 2 }
 WORDS["docs/use/offline-maps.md"] = { not_run = 1 }
 
 -- "Below, `n1` is a running member."
