@@ -33,6 +33,8 @@ describe("the library for Python", function()
     { "late_call", "reports the time-out of a call, and does not repeat the call" },
     { "odd_keys", "fails a job whose keys a dict cannot hold, and goes on" },
     { "text_keys", "sends and gets keys as texts with text_keys" },
+    { "default", "converts objects only with the option `default`, and finishes a job whose `default` raises" },
+    { "lost_places", "warns again and again of handlers that outlast their jobs, with their stacks" },
     { "slow_link", "keeps a lease while a body and a result travel for longer than it lasts #slow" },
     { "interrupted_put", "puts again after Ctrl-C at any place of a put" },
     { "nested_put", "puts from a signal handler at any place of another put" },

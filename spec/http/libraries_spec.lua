@@ -389,6 +389,42 @@ for language, driver in pairs(DRIVERS) do
       end
     end)
 
+    it("has recipes in the manual that choose the next attempt #slow", function()
+      local url = nodes.n1:eval([[
+        local web = node:http { listen = "127.0.0.1:0" }
+        web:before(function() return 429, "slow down", { ["retry-after"] = "3000" } end)
+        return web.url]])
+      for _, block in ipairs(pages.blocks("docs/use/languages.md")) do
+        if block.file == "retries.py" or block.file == "retries.mjs" then
+          test.write(block.file, block.text)
+        end
+      end
+      for _, queue in ipairs { "after", "intervals", "limited" } do
+        open(queue, "attempts = 9, backoff = 0.01")
+        put(queue, "job", { url = url, attempts = 2 })
+      end
+      local commands = {
+        Python = { "python3", "-c", [[
+import holt, retries
+holt.connect().queue("after").work(retries.retry_after)
+holt.connect().queue("intervals").work(retries.intervals)
+holt.connect().queue("limited").work(retries.limited).wait()]] },
+        Node = { "node", "--input-type=module", "--eval", ([[
+          import { connect } from "./examples/languages/node/holt.mjs";
+          import { retryAfter as after, intervals, limited } from "%s/retries.mjs";
+          for (const [name, handler] of Object.entries({ after, intervals, limited })) connect().queue(name).work(handler);
+        ]]):format(test.folder()) },
+      }
+      commands[language].env = { PYTHONPATH = languages.python_path() .. ":" .. test.folder(), HOLT_URL = env.url, HOLT_TOKEN = false }
+      languages.program(commands[language])
+      for queue, range in pairs { after = { 2000, 3000 }, intervals = { 0.1, 900 } } do
+        local delay = nodes.n1:wait_for(("node:queue(%q):get('job').delay"):format(queue))
+        assert.is_true(delay > range[1] and delay <= range[2], queue .. " " .. delay)
+      end
+      assert.matches("429", result("limited", "job").message, 1, true)
+      assert.equal(2, nodes.n1:eval("node:queue('limited'):get('job').attempts"))
+    end)
+
     it("goes on when a handler ends soon after its timeout", function()
       open("tardy", "attempts = 1, timeout = 0.2")
       put("tardy", "slow", { sleep = 0.7 })

@@ -1,10 +1,11 @@
 """The cases of libraries_python_spec.lua: python_cases.py NAME. Each has a queue of its name, and exits with 0 if it holds."""
-import asyncio, itertools, os, random, signal, socket, sys, threading, time
+import asyncio, datetime, decimal, itertools, logging, os, random, signal, socket, sys, threading, time, uuid
 from contextlib import suppress
+from queue import SimpleQueue
 from urllib.parse import urlsplit
 
 import holt
-from holt import _http, _io
+from holt import _http, _io, _lost
 
 name = sys.argv[1]
 client, waiting = holt.connect(), holt.AsyncClient()
@@ -120,6 +121,47 @@ def text_keys():
     assert queue.result(queue.put({1: 3, "1": 1}), wait=600) == {"7": "['1', 1]"}
     assert code_of(texts.queue(name).put, {1: 3, "1": 1}) == "invalid"
     assert code_of(holt.connect, text_keys="yes") == "invalid"
+
+
+def default():
+    value = {"sum": decimal.Decimal("19.90"), "on": [datetime.date(2027, 1, 9)], "id": uuid.UUID(int=1), 7: b"\xff"}
+    wanted = {"sum": "19.90", "on": ["2027-01-09"], "id": "00000000-0000-0000-0000-000000000001", 7: b"\xff"}
+    try:
+        raise AssertionError(queue.put(value))
+    except holt.HoltError as error:
+        assert error.code == "invalid" and "default=str" in error.message
+    converting = holt.connect(default=str)
+    converting.request("PUT", "/maps/converted/entries/a", {"value": value})
+    assert client.request("GET", "/maps/converted/entries/a")["value"] == wanted
+    assert code_of(converting.queue(name).put, {uuid.UUID(int=1): 1}) == "invalid"
+    worker = converting.queue(name).work(lambda job: [job.body, value] if job.body else [asyncio.sleep(0)])
+    assert queue.result(converting.queue(name).put(value), wait=600) == [wanted, wanted]
+    assert code_of(queue.result, queue.put(0), wait=600) == "failed"
+    worker.close()
+    assert code_of(holt.connect(default=lambda same: same).queue(name).put, value) == "invalid"
+    assert code_of(holt.connect, default="str") == "invalid"
+    holt.connect(default=lambda item: item.missing).queue(name).work(lambda job: value)
+    assert code_of(queue.result, queue.put(1), wait=600) == "not_kept"
+
+
+def lost_places():
+    def blocks():
+        threading.Event().wait()
+
+    async def ignores_cancel():
+        while True:
+            with suppress(asyncio.CancelledError):
+                await asyncio.sleep(600)
+
+    warnings = SimpleQueue()
+    logging.getLogger("holt").addFilter(lambda record: warnings.put(record.getMessage()))
+    _lost._WARNING_PERIOD = 0.1
+    queue.work(lambda job: blocks() if job.body == "thread" else ignores_cancel(), workers=3, timeout=0.5)
+    queue.put("thread", id="a")
+    queue.put("task", id="b")
+    reminders = (text for text in iter(warnings.get, None) if "2 of 3 `workers`" in text)
+    for text in itertools.islice(reminders, 2):
+        assert all(words in text for words in ("job a", "job b", "in blocks", "in ignores_cancel")), text
 
 
 async def slow_link():

@@ -66,7 +66,8 @@ async def values(sources):
     wanted, bodies = {name: eval(source) for name, source in sources.items()}, {}
 
     def handle(job):
-        bodies[job.id] = compare(job.body, wanted[job.id])
+        with suppress(RecursionError):  # A value with a cycle has no description, and is only returned.
+            bodies[job.id] = compare(job.body, wanted[job.id])
         return wanted[job.id]
 
     worker = await settled(client.queue("to_library").work(handle, workers=16))  # Several results share a request.

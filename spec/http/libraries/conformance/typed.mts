@@ -2,13 +2,14 @@
 import { test } from "node:test";
 import { connect, HoltError, type Job, startNode } from "holt";
 
-const client = connect(["http://127.0.0.1:8080"], { timeout: 5 });
+const client = connect(["http://127.0.0.1:8080"], { timeout: 5, log: (message, { job }) => console.warn(message.trim(), job?.length) });
 const queue = client.queue("mail");
 const id: string = await queue.put({ account: 1n }, { tenant: "acme" });
 const isNew: boolean = await client.workflow("order").start(id);
 const worker = queue.work(async (job: Job) => job.signal.aborted || job.attempts + 1, { workers: 2, signals: isNew });
 await queue.result(id, { wait: 1 }).catch((error) => error instanceof HoltError && error.code.length);
 await worker.close();
+queue.work((job) => job.nack({ error: new Error("busy"), delay: 5 }));
 const { handled, silent } = await client.emitter("alerts").publish("fire", "attic", 2);
 await client.emitter("alerts").subscribers(handled[0] ?? silent[0].node);
 test("a node", async (t) => {
