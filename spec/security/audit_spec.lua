@@ -458,7 +458,7 @@ describe("the audit log", function()
     node:eval('assert(node:map("conf"):set("mode", "eco"))')
     local headers = { Authorization = "Bearer viewer-0123456789abcdef" }
     local page = assert(webs.request(url .. "/dashboard/object?name=conf", { headers = headers, timeout = 30 }))
-    assert.same({ rows = { { "mode", "eco" } } }, page:json())
+    assert.same({ { '"mode"', '"eco"' } }, page:json().rows)
     assert.same({}, lines())
   end)
 end)

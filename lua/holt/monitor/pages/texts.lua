@@ -1,6 +1,6 @@
 --- Users' values as short UTF-8 texts for the dashboard, and the links that open a run or a job.
 -- @module holt.monitor.pages.texts
-local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local jsonable = require("holt.util.jsonable")
 local show = require("holt.util.show")
 local syntax = require("holt.http.syntax")
@@ -62,10 +62,10 @@ function M.keys_named(word)
   end
   local spelled = tonumber(word)
   if spelled == nil then
-    spelled = json.decode(word)
+    spelled = json_reader.decode(word)
   end
   if spelled == nil then
-    spelled = json.decode((word:gsub("^{(.*)}$", "[%1]")))
+    spelled = json_reader.decode((word:gsub("^{(.*)}$", "[%1]")))
   end
   return { word, spelled }
 end
