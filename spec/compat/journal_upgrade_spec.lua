@@ -46,13 +46,11 @@ describe("a journal's replica of the previous release", function()
   end)
 
   releases.previous("counts as the member on disk of a client, for holders and for a majority", function(OLD, NEW)
-    local function start_in(cluster, program, name, connect)
-      local flags = { "--data", nodes.folder() .. "/" .. name }
-      return nodes.start({ name = name, program = program, script = SCRIPT, connect = connect, flags = flags,
-        client = cluster.client, options = { cluster = cluster } })
-    end
-    local hub = start_in({ members = 1 }, OLD, "hub")
-    local depot = start_in({ client = true }, NEW, "depot", { hub })
+    local member = SCRIPT:gsub("node {}", "node { cluster = { members = 1 } }")
+    local hub = nodes.start({ name = "hub", program = OLD, script = member, flags = { "--data", nodes.folder() .. "/hub" } })
+    nodes.executable = NEW
+    local options = { data = nodes.folder() .. "/depot" }
+    local depot = nodes.run(nodes.write("depot.lua", SCRIPT), { name = "depot", client = true, connect = hub, options = options })
     depot:eval("assert(log:emit('Changed', 1, { holders = 1, majority = true, timeout = 20 }))")
   end)
 
