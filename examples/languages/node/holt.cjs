@@ -581,7 +581,7 @@ function parseCarrier({ traceparent = "", tracestate }) {
 }
 function describeFailure(why) {
   if (why instanceof HoltError) return { type: why.code, message: why.message };
-  if (why instanceof Error) return { type: why.name, message: String(why.message) };
+  if (isError(why)) return { type: why.name, message: String(why.message) };
   return { type: "failed", message: typeof why === "string" ? why : "" };
 }
 var JobSpan = class {
@@ -946,19 +946,18 @@ var import_node_util5 = require("node:util");
 var import_node_util4 = require("node:util");
 var STACK_MAX = 4e3;
 var ERRORS_MAX = 10;
-var isError2 = (value) => value instanceof Error || import_node_util4.types.isNativeError(value);
 function stackOf(error) {
-  const text = isError2(error) ? String(error.stack ?? error) : (0, import_node_util4.inspect)(error, { depth: -1 });
+  const text = isError(error) ? String(error.stack ?? error) : (0, import_node_util4.inspect)(error, { depth: -1 });
   return text.length > STACK_MAX ? `${text.slice(0, STACK_MAX / 2)}
 ...
 ${text.slice(-STACK_MAX / 2)}` : text;
 }
 function tracebackOf(thrown) {
-  if (!isError2(thrown)) return void 0;
+  if (!isError(thrown)) return void 0;
   const errors = /* @__PURE__ */ new Set([thrown]);
   try {
     for (const error of errors) {
-      if (!isError2(error) || errors.size >= ERRORS_MAX) continue;
+      if (!isError(error) || errors.size >= ERRORS_MAX) continue;
       if (error.cause != null) errors.add(error.cause);
       if (error instanceof AggregateError) error.errors.forEach((each) => errors.add(each));
     }
@@ -1079,6 +1078,7 @@ var import_node_worker_threads = __toESM(require("node:worker_threads"), 1);
 var import_promises = require("node:timers/promises");
 
 // src/errors.mjs
+var import_node_util = require("node:util");
 var HoltError = class extends Error {
   /**
    * @param {string} code One of holt's error codes, or "failed" for a job or run.
@@ -1104,6 +1104,7 @@ Object.defineProperty(HoltError, Symbol.hasInstance, {
     return Function.prototype[Symbol.hasInstance].call(this, value);
   }
 });
+var isError = (value) => value instanceof Error || import_node_util.types.isNativeError(value);
 function refusal(status, answer) {
   let { code, error: message = \`the answer, with status \${status}, is not one of holt's API\` } = answer ?? {};
   if (status === 401) message += "; check the \`token\` of connect(), or HOLT_TOKEN";
@@ -1582,22 +1583,21 @@ var Members = class {
 };
 
 // src/traceback.mjs
-var import_node_util = require("node:util");
+var import_node_util2 = require("node:util");
 var STACK_MAX = 4e3;
 var ERRORS_MAX = 10;
-var isError2 = (value) => value instanceof Error || import_node_util.types.isNativeError(value);
 function stackOf(error) {
-  const text = isError2(error) ? String(error.stack ?? error) : (0, import_node_util.inspect)(error, { depth: -1 });
+  const text = isError(error) ? String(error.stack ?? error) : (0, import_node_util2.inspect)(error, { depth: -1 });
   return text.length > STACK_MAX ? \`\${text.slice(0, STACK_MAX / 2)}
 ...
 \${text.slice(-STACK_MAX / 2)}\` : text;
 }
 function tracebackOf(thrown) {
-  if (!isError2(thrown)) return void 0;
+  if (!isError(thrown)) return void 0;
   const errors = /* @__PURE__ */ new Set([thrown]);
   try {
     for (const error of errors) {
-      if (!isError2(error) || errors.size >= ERRORS_MAX) continue;
+      if (!isError(error) || errors.size >= ERRORS_MAX) continue;
       if (error.cause != null) errors.add(error.cause);
       if (error instanceof AggregateError) error.errors.forEach((each) => errors.add(each));
     }
@@ -2105,7 +2105,7 @@ var Worker = class {
       job._span?.fail(error);
       const lacksRoom = error instanceof HoltError && error.fullQueue && error.status === 503;
       if (lacksRoom) return job._outcome ?? { verb: "snooze", fields: '"seconds":1' };
-      return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : (0, import_node_util6.inspect)(error));
+      return job._outcome ?? failure("nack", isError(error) || typeof error === "string" ? error : (0, import_node_util6.inspect)(error));
     }
     if (job._outcome) return job._outcome;
     if (result == null) return ACK;
@@ -2121,7 +2121,7 @@ var Worker = class {
       });
       return { verb: "ack", result: text, resultField: needsTwin ? "results_exact" : "results" };
     } catch (error) {
-      return notKept(error instanceof Error ? String(error.message) : (0, import_node_util6.inspect)(error));
+      return notKept(isError(error) ? String(error.message) : (0, import_node_util6.inspect)(error));
     }
   }
 };

@@ -535,7 +535,7 @@ function parseCarrier({ traceparent = "", tracestate }) {
 }
 function describeFailure(why) {
   if (why instanceof HoltError) return { type: why.code, message: why.message };
-  if (why instanceof Error) return { type: why.name, message: String(why.message) };
+  if (isError(why)) return { type: why.name, message: String(why.message) };
   return { type: "failed", message: typeof why === "string" ? why : "" };
 }
 var JobSpan = class {
@@ -890,29 +890,28 @@ import { setTimeout as sleep2 } from "node:timers/promises";
 
 // src/worker.mjs
 import { setImmediate as nextTurn2 } from "node:timers/promises";
-import { inspect as inspect6, types as types4 } from "node:util";
+import { inspect as inspect6, types as types3 } from "node:util";
 import threads from "node:worker_threads";
 
 // src/job.mjs
 import { inspect as inspect5 } from "node:util";
 
 // src/traceback.mjs
-import { inspect as inspect4, types as types3 } from "node:util";
+import { inspect as inspect4 } from "node:util";
 var STACK_MAX = 4e3;
 var ERRORS_MAX = 10;
-var isError2 = (value) => value instanceof Error || types3.isNativeError(value);
 function stackOf(error) {
-  const text = isError2(error) ? String(error.stack ?? error) : inspect4(error, { depth: -1 });
+  const text = isError(error) ? String(error.stack ?? error) : inspect4(error, { depth: -1 });
   return text.length > STACK_MAX ? `${text.slice(0, STACK_MAX / 2)}
 ...
 ${text.slice(-STACK_MAX / 2)}` : text;
 }
 function tracebackOf(thrown) {
-  if (!isError2(thrown)) return void 0;
+  if (!isError(thrown)) return void 0;
   const errors = /* @__PURE__ */ new Set([thrown]);
   try {
     for (const error of errors) {
-      if (!isError2(error) || errors.size >= ERRORS_MAX) continue;
+      if (!isError(error) || errors.size >= ERRORS_MAX) continue;
       if (error.cause != null) errors.add(error.cause);
       if (error instanceof AggregateError) error.errors.forEach((each) => errors.add(each));
     }
@@ -1033,6 +1032,7 @@ var import_node_worker_threads = __toESM(require("node:worker_threads"), 1);
 var import_promises = require("node:timers/promises");
 
 // src/errors.mjs
+var import_node_util = require("node:util");
 var HoltError = class extends Error {
   /**
    * @param {string} code One of holt's error codes, or "failed" for a job or run.
@@ -1058,6 +1058,7 @@ Object.defineProperty(HoltError, Symbol.hasInstance, {
     return Function.prototype[Symbol.hasInstance].call(this, value);
   }
 });
+var isError = (value) => value instanceof Error || import_node_util.types.isNativeError(value);
 function refusal(status, answer) {
   let { code, error: message = \`the answer, with status \${status}, is not one of holt's API\` } = answer ?? {};
   if (status === 401) message += "; check the \`token\` of connect(), or HOLT_TOKEN";
@@ -1536,22 +1537,21 @@ var Members = class {
 };
 
 // src/traceback.mjs
-var import_node_util = require("node:util");
+var import_node_util2 = require("node:util");
 var STACK_MAX = 4e3;
 var ERRORS_MAX = 10;
-var isError2 = (value) => value instanceof Error || import_node_util.types.isNativeError(value);
 function stackOf(error) {
-  const text = isError2(error) ? String(error.stack ?? error) : (0, import_node_util.inspect)(error, { depth: -1 });
+  const text = isError(error) ? String(error.stack ?? error) : (0, import_node_util2.inspect)(error, { depth: -1 });
   return text.length > STACK_MAX ? \`\${text.slice(0, STACK_MAX / 2)}
 ...
 \${text.slice(-STACK_MAX / 2)}\` : text;
 }
 function tracebackOf(thrown) {
-  if (!isError2(thrown)) return void 0;
+  if (!isError(thrown)) return void 0;
   const errors = /* @__PURE__ */ new Set([thrown]);
   try {
     for (const error of errors) {
-      if (!isError2(error) || errors.size >= ERRORS_MAX) continue;
+      if (!isError(error) || errors.size >= ERRORS_MAX) continue;
       if (error.cause != null) errors.add(error.cause);
       if (error instanceof AggregateError) error.errors.forEach((each) => errors.add(each));
     }
@@ -1942,7 +1942,7 @@ function stopAtSignals(worker) {
 function isGenerator(value) {
   if (typeof value?.next !== "function") return false;
   if (value[Symbol.toStringTag] === "Iterator Helper") return true;
-  return types4.isGeneratorObject(value) || typeof value.throw === "function";
+  return types3.isGeneratorObject(value) || typeof value.throw === "function";
 }
 function holdsPromise(value) {
   if (!Array.isArray(value)) return false;
@@ -2059,7 +2059,7 @@ var Worker = class {
       job._span?.fail(error);
       const lacksRoom = error instanceof HoltError && error.fullQueue && error.status === 503;
       if (lacksRoom) return job._outcome ?? { verb: "snooze", fields: '"seconds":1' };
-      return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect6(error));
+      return job._outcome ?? failure("nack", isError(error) || typeof error === "string" ? error : inspect6(error));
     }
     if (job._outcome) return job._outcome;
     if (result == null) return ACK;
@@ -2075,7 +2075,7 @@ var Worker = class {
       });
       return { verb: "ack", result: text, resultField: needsTwin ? "results_exact" : "results" };
     } catch (error) {
-      return notKept(error instanceof Error ? String(error.message) : inspect6(error));
+      return notKept(isError(error) ? String(error.message) : inspect6(error));
     }
   }
 };
@@ -2171,9 +2171,9 @@ var Queue = class {
 };
 
 // src/shared-map.mjs
-import { inspect as inspect7, types as types5 } from "node:util";
+import { inspect as inspect7, types as types4 } from "node:util";
 function checkMapKey(key) {
-  if (typeof key === "string" || types5.isUint8Array(key)) return;
+  if (typeof key === "string" || types4.isUint8Array(key)) return;
   throw new HoltError("invalid", `the key of a map is a text or bytes, not ${inspect7(key, { depth: 0 })}; convert it with String()`);
 }
 function conditionOf(options) {

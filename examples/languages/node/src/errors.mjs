@@ -32,7 +32,7 @@ Object.defineProperty(HoltError, Symbol.hasInstance, {
   },
 });
 
-/** Also one of another realm, and a DOMException. @param {unknown} value */
+/** Also one of another realm, and a DOMException. @param {unknown} value @returns {value is Error} */
 export const isError = (value) => value instanceof Error || types.isNativeError(value);
 
 /** Also any other thenable, such as the query of a database library. @param {any} value */

@@ -1,11 +1,9 @@
 // The stack of an error and of its causes. Other fields of an error stay out, because they often hold a request with its credentials.
-import { inspect, types } from "node:util";
+import { inspect } from "node:util";
+import { isError } from "./errors.mjs";
 
 const STACK_MAX = 4000; // Characters of one error.
 const ERRORS_MAX = 10;
-
-/** @param {unknown} value @returns {value is Error} */
-const isError = (value) => value instanceof Error || types.isNativeError(value);
 
 /** A long message must not push the frames out. @param {unknown} error */
 function stackOf(error) {

@@ -2,7 +2,7 @@
 //
 // All copies of OpenTelemetry's API in a process share the SDK through a global symbol. The library reads that symbol and imports
 // nothing, so a bundler or a type checker finds no dependency. It reads and writes W3C Trace Context whatever the program's propagators are.
-import { HoltError } from "./errors.mjs";
+import { HoltError, isError } from "./errors.mjs";
 
 const OTEL_API = Symbol.for("opentelemetry.js.api.1");
 const SPAN_KEY = Symbol.for("OpenTelemetry Context Key SPAN");
@@ -88,7 +88,7 @@ function parseCarrier({ traceparent = "", tracestate }) {
 /** What is neither an error nor a text may be a payload, so it gets no message. @param {unknown} why */
 function describeFailure(why) {
   if (why instanceof HoltError) return { type: why.code, message: why.message };
-  if (why instanceof Error) return { type: why.name, message: String(why.message) };
+  if (isError(why)) return { type: why.name, message: String(why.message) };
   return { type: "failed", message: typeof why === "string" ? why : "" };
 }
 

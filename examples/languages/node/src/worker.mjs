@@ -4,7 +4,7 @@ import { inspect, types } from "node:util";
 import threads from "node:worker_threads";
 import { decodeAnswer } from "./decode.mjs";
 import { encodeValue, warnOfLoss } from "./encode.mjs";
-import { HoltError, isPromise } from "./errors.mjs";
+import { HoltError, isError, isPromise } from "./errors.mjs";
 import { Job } from "./job.mjs";
 import { KEEPER_SOURCE } from "./keeper-source.mjs";
 import { warn } from "./log.mjs";
@@ -154,7 +154,7 @@ export class Worker {
       job._span?.fail(error);
       const lacksRoom = error instanceof HoltError && error.fullQueue && error.status === 503; // A full queue costs no attempt.
       if (lacksRoom) return job._outcome ?? { verb: "snooze", fields: '"seconds":1' };
-      return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect(error));
+      return job._outcome ?? failure("nack", isError(error) || typeof error === "string" ? error : inspect(error));
     }
     if (job._outcome) return job._outcome;
     if (result == null) return ACK;
@@ -170,7 +170,7 @@ export class Worker {
       });
       return { verb: "ack", result: text, resultField: needsTwin ? "results_exact" : "results" };
     } catch (error) { // The job is done, because a failure would repeat or undo its work.
-      return notKept(error instanceof Error ? String(error.message) : inspect(error));
+      return notKept(isError(error) ? String(error.message) : inspect(error));
     }
   }
 }

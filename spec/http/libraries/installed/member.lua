@@ -1,0 +1,1 @@
+require("holt").node { cluster = { members = 1 } }:queue("numbers", { keep = 600, attempts = 1 })
