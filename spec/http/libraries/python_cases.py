@@ -134,7 +134,7 @@ def default():
     converting.request("PUT", "/maps/converted/entries/a", {"value": value})
     assert client.request("GET", "/maps/converted/entries/a")["value"] == wanted
     assert code_of(converting.queue(name).put, {uuid.UUID(int=1): 1}) == "invalid"
-    worker = converting.queue(name).work(lambda job: [job.body, value] if job.body else [asyncio.sleep(0)])
+    worker = converting.queue(name).work(lambda job: [job.body, value] if job.body else {asyncio.sleep(0)})
     assert queue.result(converting.queue(name).put(value), wait=600) == [wanted, wanted]
     assert code_of(queue.result, queue.put(0), wait=600) == "failed"
     worker.close()

@@ -57,7 +57,8 @@ def _with_default(value: object, default: Default) -> object:
         return [_with_default(item, default) for item in value]
     if isinstance(value, dict):
         return {key: _with_default(item, default) for key, item in value.items()}
-    if isinstance(value, _SCALARS) or inspect.iscoroutine(value):
+    items = value if isinstance(value, set) else [value]
+    if isinstance(value, _SCALARS) or any(map(inspect.iscoroutine, items)):
         return value
     return _with_default(default(value), default)
 
