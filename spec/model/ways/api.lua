@@ -84,7 +84,7 @@ form("set_leased", "map_set", function(s)
 end, written())
 form("insert", "map_set", function(s) return entry("PUT", s, { value = s.value, ttl = s.ttl }, "If-None-Match: *") end, written("exists"))
 form("update_at", "map_set", function(s) return entry("PUT", s, { value = s.value, ttl = s.ttl }, if_match(s)) end, written("contended"))
-form("remove", "map_remove", function(s) return entry("DELETE", s, {}) end, function() return ok({}) end)
+form("remove", "map_remove", function(s) return entry("DELETE", s, {}) end, function(o) return ok({ was_absent = not o.done }) end)
 form("remove_at", "map_remove", function(s) return entry("DELETE", s, {}, if_match(s)) end,
   function(o) return o.done and ok({}) or M.failure("contended") end)
 form("get", "map_get", function(s) return entry("GET", s, { stale = s.is_local }) end,
