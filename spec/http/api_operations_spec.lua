@@ -350,6 +350,17 @@ for _, place in ipairs { "member", "client" } do
       assert.equal("wrong_kind", refusal("GET", "/queues/conf/counts")[2])
     end)
 
+    it("remembers the id of a job for as long as its put says, and never an id that it has made itself", function()
+      local queue = node:queue("mail")
+      local jobs = '{"jobs":[{"body":1,"id":"a","remember":0},{"body":2,"id":"b","remember":600},{"body":3,"remember":600}]}'
+      local ids = ok("POST", "/queues/mail/jobs", jobs, { ["Idempotency-Key"] = "once" }).ids
+      for _ = 1, 3 do
+        assert(queue:reserve():ack())
+      end
+      assert.same({ 0, 0 }, { (queue:remembers("a")), (queue:remembers(ids[3])) })
+      assert.near(600, queue:remembers("b"), 300)
+    end)
+
     it("lists, promotes, cancels and retries jobs", function()
       bury("mail", "dead")
       ok("POST", "/queues/mail/jobs", { jobs = { { body = 1, id = "../a", delay = 600 }, { body = 2, id = "b" } } })

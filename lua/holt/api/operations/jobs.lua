@@ -81,11 +81,14 @@ local function put(call, request)
     for i = 1, #given do
       local job, opts = given[i], bare
       if next(job) ~= "body" or next(job, "body") then
-        opts = { remember = not job.id and 0 or nil }
+        opts = {}
         for name, value in pairs(job) do
           if IS_OPTION[name] then
             opts[name] = value
           end
+        end
+        if not job.id then -- No other put can have the UUID that this job may get.
+          opts.remember = 0
         end
       end
       opts.id = ids[i]
