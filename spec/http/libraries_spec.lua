@@ -584,6 +584,10 @@ describe("docs/use/languages.md", function()
     local blocks = pages.blocks("docs/use/languages.md")
     local tests = { table.remove(blocks), table.remove(blocks) }
     local booking = table.remove(blocks)
+    local reminding = {}
+    for i = 4, 1, -1 do
+      reminding[i] = table.remove(blocks)
+    end
     local asking = table.move(blocks, #blocks - 1, #blocks, 1, {})
     local install = blocks[1].text
     if seeds.is_short_run and reader:try("/usr/bin/python3 -c 'import pip'") == 0 then -- Most of the time goes into a copy of pip.
@@ -598,6 +602,7 @@ describe("docs/use/languages.md", function()
       reader:follow(asking)
       assert.equal(0, (worker:stop()), worker:output())
     end
+    reader:follow(reminding)
     reader:follow({ booking })
     reader:type([[holt eval 'node:workflow("booking", function(w, order) return order.seat .. " " .. w:wait("approved") end)']])
     local code, output = reader:try("venv/bin/python book.py")

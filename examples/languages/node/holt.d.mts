@@ -62,8 +62,8 @@ export type LogDetails = {
 };
 export type Log = (message: string, details: LogDetails) => void;
 export class Queue {
-    /** @param {Client} client @param {string} name */
-    constructor(client: Client, name: string);
+    /** @param {Client} client @param {string} name @param {QueueOptions} [options] */
+    constructor(client: Client, name: string, options?: QueueOptions);
     client: Client;
     name: string;
     /**
@@ -72,12 +72,66 @@ export class Queue {
      */
     put(body: unknown, options?: PutOptions): Promise<string>;
     /**
-     * What the job's handler has returned. Throws "failed" for a job that has failed, "timeout" after `wait`, or "not_found".
-     * @param {string} id @param {{ wait?: number }} options @returns {Promise<any>}
+     * Put up to 1,000 jobs, all or none. Each has `body`, and the options of `put`. Its receipt says whether it was a duplicate.
+     * @param {readonly NewJob[]} jobs @returns {Promise<Receipt[]>}
      */
-    result(id: string, options?: {
+    putMany(jobs: readonly NewJob[]): Promise<Receipt[]>;
+    /**
+     * What the job's handler has returned. Throws "failed" for a job that has failed, "timeout" after `wait`, or "not_found".
+     * @param {Id} id @param {{ wait?: number }} options @returns {Promise<any>}
+     */
+    result(id: Id, options?: {
         wait?: number;
     }): Promise<any>;
+    /** How many jobs are in each state, of the queue or of one tenant. @param {{ tenant?: Id }} [options] @returns {Promise<JobCounts>} */
+    counts(options?: {
+        tenant?: Id;
+    }): Promise<JobCounts>;
+    /** A job in any state, or its dead letter. Null: it is done, or there is none. @param {Id} id @returns {Promise<JobInfo | null>} */
+    get(id: Id): Promise<JobInfo | null>;
+    /**
+     * 100 or `limit` jobs, at most 1,000; dead ones only if `state` asks for them. Give its `cursor` as `after` for the next page.
+     * @param {{ state?: JobState | "failing", tenant?: Id, prefix?: string, after?: string, limit?: number }} [options]
+     * @returns {Promise<{ jobs: JobInfo[], has_more: boolean, cursor?: string }>}
+     */
+    page(options?: {
+        state?: JobState | "failing";
+        tenant?: Id;
+        prefix?: string;
+        after?: string;
+        limit?: number;
+    }): Promise<{
+        jobs: JobInfo[];
+        has_more: boolean;
+        cursor?: string;
+    }>;
+    /** Remove a job in any state, or its dead letter. False: there is no such job. @param {Id} id @returns {Promise<boolean>} */
+    cancel(id: Id): Promise<boolean>;
+    /** End the delay or backoff of a job. False: there is no such job, or it has no delay. @param {Id} id @returns {Promise<boolean>} */
+    promote(id: Id): Promise<boolean>;
+    /** Put one dead letter back. Returns 1, or 0 if there is no such letter. @param {Id} id @returns {Promise<number>} */
+    retry(id: Id): Promise<number>;
+    /**
+     * Put back the dead letters that came from this queue, or that it holds. Returns how many.
+     * @param {never} [options] @returns {Promise<number>}
+     */
+    retryAll(options?: never): Promise<number>;
+    /**
+     * Stop all workers from taking jobs, or those of one tenant, for `seconds` or until `resume`.
+     * @param {{ seconds?: number, tenant?: Id }} [options]
+     */
+    pause(options?: {
+        seconds?: number;
+        tenant?: Id;
+    }): Promise<void>;
+    /** End the pause of the queue, or that of one tenant. @param {{ tenant?: Id }} [options] */
+    resume(options?: {
+        tenant?: Id;
+    }): Promise<void>;
+    /** The options that are stored with the queue. @returns {Promise<QueueOptions>} */
+    options(): Promise<QueueOptions>;
+    /** Change stored options, as an operator does. False removes one, and those that are not named stay. @param {QueueChanges} changes */
+    configure(changes: QueueChanges): Promise<void>;
     /**
      * Run `handler` for each job. It returns the job's result; if it throws, the job is tried again.
      * @param {(job: Job) => unknown} handler @param {WorkOptions} options
@@ -85,14 +139,83 @@ export class Queue {
     work(handler: (job: Job) => unknown, options?: WorkOptions): Worker;
 }
 export type PutOptions = {
-    id?: string;
-    key?: string;
-    tenant?: string;
+    id?: Id;
+    key?: Id;
+    tenant?: Id;
     priority?: number;
     delay?: number;
-    at?: number;
+    at?: Time;
     expires?: number;
+    expires_at?: Time;
+    remember?: number;
+};
+export type NewJob = PutOptions & {
+    body: unknown;
+};
+export type Receipt = {
+    id: string;
+    is_duplicate: boolean;
+};
+export type JobState = "ready" | "leased" | "delayed" | "waiting" | "dead";
+export type JobInfo = {
+    id: string;
+    number: number;
+    queue: string;
+    state: JobState;
+    body: any;
+    priority: number;
+    attempts: number;
+    key?: string;
+    tenant?: string;
+    age?: number;
+    delay?: number;
+    at?: number;
     expires_at?: number;
+    lease?: number;
+    holder?: string;
+    error?: string;
+    traceback?: string;
+    trace_id?: string;
+    history?: {
+        started: number;
+        duration: number;
+        node?: string;
+        worker?: string;
+        error?: string;
+    }[];
+};
+/**
+ * Those of a tenant have only the required fields, `resumes_in` and `is_queue_paused`.
+ */
+export type JobCounts = {
+    ready: number;
+    leased: number;
+    delayed: number;
+    waiting: number;
+    dead: number;
+    failing: number;
+    is_paused: boolean;
+    name?: string;
+    failures?: number;
+    finished?: number;
+    waits?: {
+        count: number;
+        seconds: number;
+    };
+    runs?: {
+        count: number;
+        seconds: number;
+    };
+    oldest?: number;
+    unattended?: number;
+    idle_workers?: number;
+    max_jobs?: number;
+    refusals?: number;
+    last_error?: string;
+    resumes_in?: number;
+    paused_tenants?: string[];
+    paused_tenant_count?: number;
+    is_queue_paused?: boolean;
 };
 export type WorkOptions = {
     /**
@@ -120,6 +243,37 @@ export type WorkOptions = {
      */
     signals?: boolean | undefined;
 };
+/**
+ * An integer stands for its digits.
+ */
+export type Id = string | number | bigint;
+/**
+ * A number is seconds since 1970.
+ */
+export type Time = number | Date;
+export type QueueOptions = {
+    visibility?: number;
+    timeout?: number;
+    attempts?: number;
+    backoff?: number | {
+        min?: number;
+        max?: number;
+    };
+    dead?: string;
+    rate?: number;
+    concurrency?: number;
+    max_jobs?: number;
+    remember?: number;
+    keep?: number;
+    per_tenant?: {
+        workers?: number;
+        rate?: number;
+    };
+};
+/**
+ * False removes an option.
+ */
+export type QueueChanges = { [Name in keyof QueueOptions]: QueueOptions[Name] | false; };
 /** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
 export class Worker {
     /** @param {(job: Job) => unknown} handler @param {Settings} settings @param {boolean} textKeys @param {Log} log */
@@ -176,6 +330,9 @@ export type Reserved = {
     traceparent?: string;
     tracestate?: string;
 };
+/**
+ * `declaration` is the body of that request.
+ */
 export type Settings = {
     access: Access;
     queue: string;
@@ -186,6 +343,7 @@ export type Settings = {
     timeout?: number;
     name: string;
     signals: boolean;
+    declaration?: string;
 };
 /**
  * Values by key, the same on all members. A map that does not exist yet is empty.
@@ -251,97 +409,98 @@ export class Workflow {
     name: string;
     /**
      * Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept.
-     * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id" | "expires" | "expires_at"> & { key_seed?: string }} [options]
+     * @param {Id} id @param {unknown} [input]
+     * @param {Omit<PutOptions, "id" | "expires" | "expires_at" | "remember"> & { key_seed?: string }} [options]
      * @returns {Promise<boolean>}
      */
-    start(id: string, input?: unknown, options?: Omit<PutOptions, "id" | "expires" | "expires_at"> & {
+    start(id: Id, input?: unknown, options?: Omit<PutOptions, "id" | "expires" | "expires_at" | "remember"> & {
         key_seed?: string;
     }): Promise<boolean>;
     /**
      * Put a signal into the inbox of a run, unless one of its last 100 signals had this `signal_id`. False: the run has ended.
-     * @param {string} id @param {string} name @param {unknown} [value] @param {{ signal_id?: string }} [options] @returns {Promise<boolean>}
+     * @param {Id} id @param {string} name @param {unknown} [value] @param {{ signal_id?: Id }} [options] @returns {Promise<boolean>}
      */
-    signal(id: string, name: string, value?: unknown, options?: {
-        signal_id?: string;
+    signal(id: Id, name: string, value?: unknown, options?: {
+        signal_id?: Id;
     }): Promise<boolean>;
     /**
      * Have a run undo its steps and end; with `force` it ends at once. False: it has ended before.
-     * @param {string} id @param {{ reason?: string, force?: boolean }} [options] @returns {Promise<boolean>}
+     * @param {Id} id @param {{ reason?: string, force?: boolean }} [options] @returns {Promise<boolean>}
      */
-    cancel(id: string, options?: {
+    cancel(id: Id, options?: {
         reason?: string;
         force?: boolean;
     }): Promise<boolean>;
     /**
      * Let a stuck run go on; without an id, all of them. Returns how many. Throws "not_found" for a run that is not stuck.
-     * @param {string} [id] @param {{ skip?: string }} [options] @returns {Promise<number>}
+     * @param {Id} [id] @param {{ skip?: string }} [options] @returns {Promise<number>}
      */
-    retry(id?: string, options?: {
+    retry(id?: Id, options?: {
         skip?: string;
     }): Promise<number>;
     /**
      * Let the stuck or failing runs go on now; with `skip`, those that have this record, which the code lacks. Returns how many.
-     * @param {{ tenant?: string, state?: "stuck" | "failing", skip?: string }} [options] @returns {Promise<number>}
+     * @param {{ tenant?: Id, state?: "stuck" | "failing", skip?: string }} [options] @returns {Promise<number>}
      */
     retryAll(options?: {
-        tenant?: string;
+        tenant?: Id;
         state?: "stuck" | "failing";
         skip?: string;
     }): Promise<number>;
     /**
      * Cancel the open runs of a tenant, or in a state; the state "open" selects all. Returns how many.
-     * @param {{ tenant?: string, state?: string, reason?: string, force?: boolean }} options @returns {Promise<number>}
+     * @param {{ tenant?: Id, state?: string, reason?: string, force?: boolean }} options @returns {Promise<number>}
      */
     cancelAll(options?: {
-        tenant?: string;
+        tenant?: Id;
         state?: string;
         reason?: string;
         force?: boolean;
     }): Promise<number>;
     /**
      * Run an ended run again, with its input and with new idempotency keys. False: it is open.
-     * @param {string} id @returns {Promise<boolean>}
+     * @param {Id} id @returns {Promise<boolean>}
      */
-    rerun(id: string): Promise<boolean>;
+    rerun(id: Id): Promise<boolean>;
     /**
      * Delete an ended run, with its children and what its jobs have left. False: no such run was kept. Throws "locked" while any is open.
-     * @param {string} id @returns {Promise<boolean>}
+     * @param {Id} id @returns {Promise<boolean>}
      */
-    delete(id: string): Promise<boolean>;
+    delete(id: Id): Promise<boolean>;
     /**
      * What the run has returned. Throws "failed", "canceled", "stuck", or "timeout" after `wait`.
-     * @param {string} id @param {{ wait?: number }} [options] @returns {Promise<any>}
+     * @param {Id} id @param {{ wait?: number }} [options] @returns {Promise<any>}
      */
-    result(id: string, options?: {
+    result(id: Id, options?: {
         wait?: number;
     }): Promise<any>;
-    /** A run with its steps, or null. @param {string} id @returns {Promise<Run | null>} */
-    get(id: string): Promise<Run | null>;
+    /** A run with its steps, or null. @param {Id} id @returns {Promise<Run | null>} */
+    get(id: Id): Promise<Run | null>;
     /**
      * All open runs, or those of one state and tenant; at most `count`. `prefix` selects by id, `since` and `before` by the end.
-     * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+     * @param {{ state?: RunState | "failing" | "ended", tenant?: Id, prefix?: string, since?: Time, before?: Time,
      *   count?: number }} [options] @returns {Promise<RunSummary[]>}
      */
     runs(options?: {
         state?: RunState | "failing" | "ended";
-        tenant?: string;
+        tenant?: Id;
         prefix?: string;
-        since?: number;
-        before?: number;
+        since?: Time;
+        before?: Time;
         count?: number;
     }): Promise<RunSummary[]>;
     /**
      * At most 1,000 runs of the same list. Give its `cursor` as `after` for the next page.
-     * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+     * @param {{ state?: RunState | "failing" | "ended", tenant?: Id, prefix?: string, since?: Time, before?: Time,
      *   after?: string, count?: number }} [options]
      * @returns {Promise<{ runs: RunSummary[], has_more: boolean, cursor?: string }>}
      */
     page(options?: {
         state?: RunState | "failing" | "ended";
-        tenant?: string;
+        tenant?: Id;
         prefix?: string;
-        since?: number;
-        before?: number;
+        since?: Time;
+        before?: Time;
         after?: string;
         count?: number;
     }): Promise<{
@@ -441,14 +600,19 @@ export class Client {
     constructor(urls?: string | string[], options?: ClientOptions);
     set timeout(seconds: number);
     get timeout(): number;
-    /** @param {string} name @param {never} [options] */
-    queue(name: string, options?: never): Queue;
+    /**
+     * The handle's first `put` or `work` stores those of the options that have changed in the program.
+     * @param {string} name @param {QueueOptions} [options]
+     */
+    queue(name: string, options?: QueueOptions): Queue;
     /** @param {string} name @param {never} [options] */
     workflow(name: string, options?: never): Workflow;
     /** @template [Value=any] @param {string} name @param {never} [options] @returns {SharedMap<Value>} */
     map<Value = any>(name: string, options?: never): SharedMap<Value>;
     /** @param {string} name @param {never} [options] */
     emitter(name: string, options?: never): Emitter;
+    /** The counts of each queue that the token may read. @returns {Promise<JobCounts[]>} */
+    queues(): Promise<JobCounts[]>;
     /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
     workflows(): Promise<RunCounts[]>;
     /**

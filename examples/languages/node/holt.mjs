@@ -627,6 +627,8 @@ function splitConditions(method, path, fields) {
 var Members = class {
   #hosts;
   #current = 0;
+  outageCount = 0;
+  // The attempts that got no answer from a member.
   /** @type {Record<string, string>} */
   #headers = { "Content-Type": "application/json" };
   /** @param {Access} access */
@@ -680,6 +682,7 @@ var Members = class {
         const isFinal = error.code === "timeout" || error.mayHaveRun;
         if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
         failures.add(host, address, error);
+        if (error.status === 0 || error.code === "unreachable") this.outageCount++;
         if (error.fullQueue && !failures.mayHaveRun) throw error;
         if (address) {
           host.leave(address);
@@ -885,23 +888,96 @@ function encodeQuery(fields) {
 }
 
 // src/queue.mjs
-import { hostname } from "node:os";
+import { hostname as hostname2 } from "node:os";
 import { setTimeout as sleep2 } from "node:timers/promises";
+
+// src/arguments.mjs
+import { inspect as inspect4, types as types3 } from "node:util";
+var IDS = /* @__PURE__ */ new Set(["id", "job", "key", "run", "signal_id", "tenant"]);
+var TIMES = /* @__PURE__ */ new Set(["at", "before", "expires_at", "since"]);
+function textOf(name, id) {
+  if (typeof id === "bigint" || Number.isSafeInteger(id)) return String(id);
+  if (id == null || typeof id === "number" || typeof id === "boolean") {
+    const advice = Number.isInteger(id) ? "; from 2^53 on, give a BigInt" : "";
+    throw new HoltError("invalid", `\`${name}\` is a text or an integer, not ${inspect4(id)}${advice}`);
+  }
+  return id;
+}
+function convert(name, value) {
+  if (value == null) return value;
+  if (IDS.has(name)) return textOf(name, value);
+  if (!TIMES.has(name) || !types3.isDate(value)) return value;
+  if (Number.isNaN(value.getTime())) throw new HoltError("invalid", `\`${name}\` is an invalid Date`);
+  return value.getTime() / 1e3;
+}
+var apiFields = (fields) => Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, convert(name, value)]));
+
+// src/declaration.mjs
+import { hostname } from "node:os";
+var RETRY_PAUSE = 2;
+var QUEUE_OPTIONS = [
+  "visibility",
+  "timeout",
+  "attempts",
+  "backoff",
+  "dead",
+  "rate",
+  "concurrency",
+  "max_jobs",
+  "remember",
+  "keep",
+  "per_tenant"
+];
+var declarationOf = (options) => ({ options, by: hostname().slice(0, 64) });
+var Declaration = class {
+  #path;
+  #warn;
+  #dueAt = 0;
+  #hasWarned = false;
+  /** @param {string} path Of the queue. @param {string} body Of the request. @param {(message: string) => void} warn */
+  constructor(path, body, warn2) {
+    this.#path = path;
+    this.body = body;
+    this.#warn = warn2;
+  }
+  /** Have the next `store` send it again. */
+  renew() {
+    this.#dueAt = 0;
+  }
+  /**
+   * Return once the cluster has the options, or has refused them for a reason that must not stop the program.
+   * A producer may lack the permission, and workers must run while the state is full.
+   * @param {Members} members @param {GoesOn} [goesOn]
+   */
+  async store(members, goesOn = () => true) {
+    if (now() < this.#dueAt) return;
+    try {
+      const outgoing = { method: "POST", path: `${this.#path}/declare`, body: this.body };
+      await members.send(outgoing, { goesOn: (error, haveAllFailed) => error.code !== "full" && goesOn(error, haveAllFailed) });
+      this.#dueAt = Infinity;
+    } catch (error) {
+      if (!(error instanceof HoltError) || !["denied", "full", "wrong_version"].includes(error.code)) throw error;
+      this.#dueAt = error.code === "denied" ? Infinity : now() + RETRY_PAUSE;
+      if (!this.#hasWarned) this.#warn(`its options are not stored: ${error.message}`);
+      this.#hasWarned = true;
+    }
+  }
+};
 
 // src/worker.mjs
 import { setImmediate as nextTurn2 } from "node:timers/promises";
-import { inspect as inspect6, types as types3 } from "node:util";
+import { inspect as inspect7, types as types4 } from "node:util";
 import threads from "node:worker_threads";
 
 // src/job.mjs
-import { inspect as inspect5 } from "node:util";
+import { inspect as inspect6 } from "node:util";
 
 // src/traceback.mjs
-import { inspect as inspect4 } from "node:util";
+import { inspect as inspect5 } from "node:util";
 var STACK_MAX = 4e3;
 var ERRORS_MAX = 10;
 function stackOf(error) {
-  const text = isError(error) ? String(error.stack ?? error) : inspect4(error, { depth: -1 });
+  const text = isError(error) ? String(error.stack ?? error) : inspect5(error, { depth: -1 });
   return text.length > STACK_MAX ? `${text.slice(0, STACK_MAX / 2)}
 ...
 ${text.slice(-STACK_MAX / 2)}` : text;
@@ -984,7 +1060,7 @@ var Job = class {
     const step = error == null ? { verb: "nack" } : failure("nack", error);
     if (delay != null) {
       if (typeof delay !== "number" || !(delay >= 0 && delay <= 365 * 86400)) {
-        throw new HoltError("invalid", `\`delay\` takes seconds from 0 to a year, not ${inspect5(delay)}`);
+        throw new HoltError("invalid", `\`delay\` takes seconds from 0 to a year, not ${inspect6(delay)}`);
       }
       step.fields = [step.fields, `"delay":${delay}`].filter(Boolean).join(",");
     }
@@ -1143,6 +1219,43 @@ var Batches = class {
       }
     }
     return stall;
+  }
+};
+
+// src/declaration.mjs
+var RETRY_PAUSE = 2;
+var Declaration = class {
+  #path;
+  #warn;
+  #dueAt = 0;
+  #hasWarned = false;
+  /** @param {string} path Of the queue. @param {string} body Of the request. @param {(message: string) => void} warn */
+  constructor(path, body, warn) {
+    this.#path = path;
+    this.body = body;
+    this.#warn = warn;
+  }
+  /** Have the next \`store\` send it again. */
+  renew() {
+    this.#dueAt = 0;
+  }
+  /**
+   * Return once the cluster has the options, or has refused them for a reason that must not stop the program.
+   * A producer may lack the permission, and workers must run while the state is full.
+   * @param {Members} members @param {GoesOn} [goesOn]
+   */
+  async store(members, goesOn = () => true) {
+    if (now() < this.#dueAt) return;
+    try {
+      const outgoing = { method: "POST", path: \`\${this.#path}/declare\`, body: this.body };
+      await members.send(outgoing, { goesOn: (error, haveAllFailed) => error.code !== "full" && goesOn(error, haveAllFailed) });
+      this.#dueAt = Infinity;
+    } catch (error) {
+      if (!(error instanceof HoltError) || !["denied", "full", "wrong_version"].includes(error.code)) throw error;
+      this.#dueAt = error.code === "denied" ? Infinity : now() + RETRY_PAUSE;
+      if (!this.#hasWarned) this.#warn(\`its options are not stored: \${error.message}\`);
+      this.#hasWarned = true;
+    }
   }
 };
 
@@ -1456,6 +1569,8 @@ function carrierOf(context) {
 var Members = class {
   #hosts;
   #current = 0;
+  outageCount = 0;
+  // The attempts that got no answer from a member.
   /** @type {Record<string, string>} */
   #headers = { "Content-Type": "application/json" };
   /** @param {Access} access */
@@ -1509,6 +1624,7 @@ var Members = class {
         const isFinal = error.code === "timeout" || error.mayHaveRun;
         if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
         failures.add(host, address, error);
+        if (error.status === 0 || error.code === "unreachable") this.outageCount++;
         if (error.fullQueue && !failures.mayHaveRun) throw error;
         if (address) {
           host.leave(address);
@@ -1576,6 +1692,7 @@ var WATCH_PAUSE = 0.2;
 var WATCH_WAIT = 5;
 var WATCH_MAX = 1e4;
 var LEAVING = 10;
+var CONTACT_LOST = new Error("It ends a reserve that must not reach a member before the options of the queue do.");
 function newLease(text, visibility, began) {
   return { text, id: text, visibility, timeout: void 0, began, renewed: began, due: Infinity, isRenewing: false, hasResult: false };
 }
@@ -1585,6 +1702,10 @@ var Keeper = class {
   #settings;
   #port;
   #members;
+  /** @type {Declaration | undefined} */
+  #declaration;
+  #outageCount = 0;
+  // At the last declaration.
   #lost;
   #batches = new Batches();
   /** @type {Map<string, Lease>} */
@@ -1617,6 +1738,9 @@ var Keeper = class {
     this.#settings = settings;
     this.#port = port.on("message", (message) => this.#receive(message));
     this.#members = new Members(settings.access);
+    if (settings.declaration) {
+      this.#declaration = new Declaration(settings.path, settings.declaration, (warning) => this.#tell({ warning }));
+    }
     this.#lost = new LostHandlers(settings.workers, settings.drain);
   }
   async run() {
@@ -1676,6 +1800,7 @@ var Keeper = class {
         continue;
       }
       try {
+        if (this.#declaration) await this.#declare(this.#declaration);
         const body = JSON.stringify({ count, wait: POLL, visibility, worker: name });
         const outgoing = { method: "POST", path: \`\${path}/reserve\`, body, onLate: this.#giveBack, onArriving: this.#expect };
         const reply = await this.#members.send(outgoing, { wait: POLL, goesOn: this.#goesOn });
@@ -1683,6 +1808,7 @@ var Keeper = class {
         if (reply.answer.jobs.length > 0) this.#admit(reply, this.#cutAt === Infinity);
         else await (0, import_promises3.setTimeout)(10);
       } catch (error) {
+        if (error === CONTACT_LOST) continue;
         if (!(error instanceof HoltError)) throw error;
         if (this.#cutAt < Infinity) break;
         this.#tell({ warning: \`no job is taken: \${error.message}\`, error: fieldsOf(error) });
@@ -1693,10 +1819,19 @@ var Keeper = class {
     }
     this.#isTaking = false;
   }
+  /** A member without a data directory forgets the options at a restart, so they follow each outage. @param {Declaration} declaration */
+  async #declare(declaration) {
+    if (this.#outageCount !== this.#members.outageCount) declaration.renew();
+    await declaration.store(this.#members, this.#goesOn);
+    this.#outageCount = this.#members.outageCount;
+  }
   /** @type {GoesOn} */
   #goesOn = (error, haveAllFailed) => {
-    if (haveAllFailed && !this.#isCutOff) this.#tell({ warning: \`the worker keeps trying: \${error.message}\`, error: fieldsOf(error) });
-    this.#isCutOff ||= haveAllFailed;
+    if (haveAllFailed && !this.#isCutOff) {
+      this.#isCutOff = true;
+      this.#tell({ warning: \`the worker keeps trying: \${error.message}\`, error: fieldsOf(error) });
+      if (this.#declaration) throw CONTACT_LOST;
+    }
     return this.#cutAt === Infinity;
   };
   /** Renew the leases of jobs that are still arriving. If the link breaks or the worker stops, give them back. @param {Arriving} arriving */
@@ -1942,7 +2077,7 @@ function stopAtSignals(worker) {
 function isGenerator(value) {
   if (typeof value?.next !== "function") return false;
   if (value[Symbol.toStringTag] === "Iterator Helper") return true;
-  return types3.isGeneratorObject(value) || typeof value.throw === "function";
+  return types4.isGeneratorObject(value) || typeof value.throw === "function";
 }
 function holdsPromise(value) {
   if (!Array.isArray(value)) return false;
@@ -2059,7 +2194,7 @@ var Worker = class {
       job._span?.fail(error);
       const lacksRoom = error instanceof HoltError && error.fullQueue && error.status === 503;
       if (lacksRoom) return job._outcome ?? { verb: "snooze", fields: '"seconds":1' };
-      return job._outcome ?? failure("nack", isError(error) || typeof error === "string" ? error : inspect6(error));
+      return job._outcome ?? failure("nack", isError(error) || typeof error === "string" ? error : inspect7(error));
     }
     if (job._outcome) return job._outcome;
     if (result == null) return ACK;
@@ -2075,45 +2210,55 @@ var Worker = class {
       });
       return { verb: "ack", result: text, resultField: needsTwin ? "results_exact" : "results" };
     } catch (error) {
-      return notKept(isError(error) ? String(error.message) : inspect6(error));
+      return notKept(isError(error) ? String(error.message) : inspect7(error));
     }
   }
 };
 
 // src/queue.mjs
+var PUT_OPTIONS = ["id", "key", "tenant", "priority", "delay", "at", "expires", "expires_at", "remember"];
+var SHARED_MAX = 1e4;
 var Queue = class {
-  /** @param {Client} client @param {string} name */
-  constructor(client, name) {
+  /** @type {Declaration | undefined} */
+  #declaration;
+  /** @param {Client} client @param {string} name @param {QueueOptions} [options] */
+  constructor(client, name, options = {}) {
     this.client = client;
     this.name = name;
+    checkOptions(options, QUEUE_OPTIONS);
+    if (Object.values(options).some((value) => value != null)) this.#declaration = this.#shareDeclaration(options);
   }
   /**
    * Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again.
    * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
    */
   async put(body, options = {}) {
-    checkOptions(options, ["id", "key", "tenant", "priority", "delay", "at", "expires", "expires_at"]);
-    const [text, path] = [encodeFields({ ...options, body }, this.client._log), this.#path];
-    const span = beginSend(String(this.name), options.tenant);
-    try {
-      const job = { text, traced: withCarrier(text, carrierOf(span?.context)), context: span?.context };
-      const id = await this.client._puts.add(path, job, Buffer.byteLength(job.traced), this.#put, this.client.timeout);
-      span?.identify(id);
-      return id;
-    } catch (error) {
-      span?.fail(error);
-      throw error;
-    } finally {
-      span?.end();
+    checkOptions(options, PUT_OPTIONS);
+    const [receipt] = await this.#enqueue([apiFields({ ...options, body })], { isAlone: false });
+    return receipt.id;
+  }
+  /**
+   * Put up to 1,000 jobs, all or none. Each has `body`, and the options of `put`. Its receipt says whether it was a duplicate.
+   * @param {readonly NewJob[]} jobs @returns {Promise<Receipt[]>}
+   */
+  async putMany(jobs) {
+    if (!Array.isArray(jobs) || Array.from(jobs).some((job) => job?.body === void 0)) {
+      throw new HoltError("invalid", "putMany takes an array of jobs such as { body, id }");
     }
+    if (jobs.length > BATCH_MAX) {
+      throw new HoltError("invalid", `putMany takes at most ${BATCH_MAX} jobs, not ${jobs.length}; call it for each part`);
+    }
+    for (const job of jobs) checkOptions(job, ["body", ...PUT_OPTIONS]);
+    return jobs.length > 0 ? this.#enqueue(jobs.map(apiFields), { isAlone: true }) : [];
   }
   /**
    * What the job's handler has returned. Throws "failed" for a job that has failed, "timeout" after `wait`, or "not_found".
-   * @param {string} id @param {{ wait?: number }} options @returns {Promise<any>}
+   * @param {Id} id @param {{ wait?: number }} options @returns {Promise<any>}
    */
   async result(id, options = {}) {
     checkOptions(options, ["wait"]);
     refusePromiseOrError(id);
+    id = textOf("id", id);
     const [wait, job] = [options.wait ?? 0, `job '${id}' of queue '${this.name}'`];
     for (const deadline = now() + wait; ; ) {
       const found = await this.client._polls.add(this.#path, { id, deadline }, Buffer.byteLength(String(id)), this.#results);
@@ -2132,6 +2277,76 @@ var Queue = class {
       }
     }
   }
+  /** How many jobs are in each state, of the queue or of one tenant. @param {{ tenant?: Id }} [options] @returns {Promise<JobCounts>} */
+  async counts(options = {}) {
+    checkOptions(options, ["tenant"]);
+    const empty = { ready: 0, leased: 0, delayed: 0, waiting: 0, dead: 0, failing: 0, is_paused: false };
+    if (options.tenant != null) return await this.#ask("GET", "tenant", options) ?? empty;
+    const times = { waits: { count: 0, seconds: 0 }, runs: { count: 0, seconds: 0 }, oldest: 0, unattended: 0 };
+    return await this.#ask("GET", "counts") ?? { name: String(this.name), ...empty, failures: 0, finished: 0, ...times };
+  }
+  /** A job in any state, or its dead letter. Null: it is done, or there is none. @param {Id} id @returns {Promise<JobInfo | null>} */
+  async get(id) {
+    return this.#ask("GET", "job", { job: textOf("id", id) });
+  }
+  /**
+   * 100 or `limit` jobs, at most 1,000; dead ones only if `state` asks for them. Give its `cursor` as `after` for the next page.
+   * @param {{ state?: JobState | "failing", tenant?: Id, prefix?: string, after?: string, limit?: number }} [options]
+   * @returns {Promise<{ jobs: JobInfo[], has_more: boolean, cursor?: string }>}
+   */
+  async page(options = {}) {
+    checkOptions(options, ["state", "tenant", "prefix", "after", "limit"]);
+    const { limit, ...selection } = options;
+    return await this.#ask("GET", "jobs", { ...selection, count: limit }) ?? { jobs: [], has_more: false };
+  }
+  /** Remove a job in any state, or its dead letter. False: there is no such job. @param {Id} id @returns {Promise<boolean>} */
+  async cancel(id) {
+    return this.#steer("cancel", id);
+  }
+  /** End the delay or backoff of a job. False: there is no such job, or it has no delay. @param {Id} id @returns {Promise<boolean>} */
+  async promote(id) {
+    return this.#steer("promote", id);
+  }
+  /** Put one dead letter back. Returns 1, or 0 if there is no such letter. @param {Id} id @returns {Promise<number>} */
+  async retry(id) {
+    return Number(await this.#steer("retry", id));
+  }
+  /**
+   * Put back the dead letters that came from this queue, or that it holds. Returns how many.
+   * @param {never} [options] @returns {Promise<number>}
+   */
+  async retryAll(options) {
+    if (options !== void 0) throw new HoltError("invalid", "retryAll() takes no options; retry(id) puts one dead letter back");
+    return (await this.#ask("POST", "retry_all"))?.count ?? 0;
+  }
+  /**
+   * Stop all workers from taking jobs, or those of one tenant, for `seconds` or until `resume`.
+   * @param {{ seconds?: number, tenant?: Id }} [options]
+   */
+  async pause(options = {}) {
+    checkOptions(options, ["seconds", "tenant"]);
+    const tenant = options.tenant ?? void 0;
+    await this.#changeSettings("POST", tenant === void 0 ? "pause" : "tenant/pause", { ...options, tenant });
+  }
+  /** End the pause of the queue, or that of one tenant. @param {{ tenant?: Id }} [options] */
+  async resume(options = {}) {
+    checkOptions(options, ["tenant"]);
+    const tenant = options.tenant ?? void 0;
+    await this.#ask("POST", tenant === void 0 ? "resume" : "tenant/resume", { tenant });
+  }
+  /** The options that are stored with the queue. @returns {Promise<QueueOptions>} */
+  async options() {
+    await this.#declaration?.store(this.client._members);
+    return (await this.#ask("GET", "options"))?.options ?? {};
+  }
+  /** Change stored options, as an operator does. False removes one, and those that are not named stay. @param {QueueChanges} changes */
+  async configure(changes) {
+    checkOptions(changes, QUEUE_OPTIONS);
+    for (const [name, value] of Object.entries(changes)) {
+      if (value === null) throw new HoltError("invalid", `\`${name}\` is null; false removes an option`);
+    }
+    await this.#changeSettings("PATCH", "options", { options: changes });
+  }
   /**
    * Run `handler` for each job. It returns the job's result; if it throws, the job is tried again.
    * @param {(job: Job) => unknown} handler @param {WorkOptions} options
@@ -2139,25 +2354,99 @@ var Queue = class {
   work(handler, options = {}) {
     if (typeof handler !== "function") throw new HoltError("invalid", "the handler is a function of a job; the options come after it");
     checkOptions(options, ["workers", "drain", "visibility", "timeout", "name", "signals"]);
-    const { workers = 1, drain = 5, signals = true, visibility, timeout, name = `${hostname().slice(0, 48)}:${process.pid}` } = options;
+    const { workers = 1, drain = 5, signals = true, visibility, timeout, name = `${hostname2().slice(0, 48)}:${process.pid}` } = options;
     if (!Number.isInteger(workers) || workers < 1) throw new HoltError("invalid", `\`workers\` is a whole number above 0, not ${workers}`);
     if (!Number.isFinite(drain)) throw new HoltError("invalid", `\`drain\` is a number of seconds, not '${drain}'`);
     if (typeof signals !== "boolean") throw new HoltError("invalid", `\`signals\` is true or false, not '${signals}'`);
     const { access } = this.client._members;
     const settings = { access, queue: String(this.name), path: this.#path, workers, drain, visibility, timeout, name, signals };
-    return new Worker(handler, settings, this.client._textKeys, this.client._log);
+    return new Worker(handler, { ...settings, declaration: this.#declaration?.body }, this.client._textKeys, this.client._log);
   }
   get #path() {
     return pathOf("queue", this.name);
   }
+  /** Handles with the same options share a declaration, so a program may make a handle for each put. @param {QueueOptions} options */
+  #shareDeclaration(options) {
+    const { _declarations: known, _log: log } = this.client;
+    const body = encodeFields(declarationOf(options), log);
+    const key = this.#path + body;
+    const declaration = known.get(key) ?? new Declaration(this.#path, body, (text) => warn(log, text, { queue: String(this.name) }));
+    if (known.size >= SHARED_MAX) known.clear();
+    known.set(key, declaration);
+    return declaration;
+  }
+  /**
+   * The answer, or null if the queue or the job does not exist. Without an Idempotency-Key it works while the state is full.
+   * @param {string} method @param {string} verb @param {Record<string, any>} fields @param {GoesOn} [goesOn]
+   */
+  async #ask(method, verb, fields = {}, goesOn = void 0) {
+    return this.#request(method, verb, fields, goesOn).catch((error) => {
+      if (error.code !== "not_found") throw error;
+      return null;
+    });
+  }
+  /** @param {string} method @param {string} verb @param {Record<string, any>} fields @param {GoesOn} [goesOn] */
+  async #request(method, verb, fields, goesOn) {
+    return this.client._request(method, `${this.#path}/${verb}`, apiFields(fields), { once: false, goesOn, context: activeContext() });
+  }
+  /**
+   * Whether the job was changed. If an attempt's answer was lost, a repeat that finds nothing to do cannot tell.
+   * @param {string} verb @param {Id} id
+   */
+  async #steer(verb, id) {
+    let isInDoubt = false;
+    const answer = await this.#ask("POST", verb, { job: textOf("id", id) }, (error) => {
+      isInDoubt = error.code === "unknown";
+      return true;
+    });
+    if (isInDoubt && !answer) {
+      const why = "an answer was lost, and the repeat has found nothing to do";
+      throw new HoltError("unknown", `the ${verb} of job '${id}' of queue '${this.name}' may have been done: ${why}`);
+    }
+    return Boolean(answer);
+  }
+  /**
+   * The API changes only a queue that exists. A declaration without options creates it.
+   * @param {string} method @param {string} verb @param {Record<string, any>} fields
+   */
+  async #changeSettings(method, verb, fields) {
+    await this.#declaration?.store(this.client._members);
+    if (await this.#ask(method, verb, fields)) return;
+    await this.#request("POST", "declare", declarationOf({}));
+    await this.#request(method, verb, fields);
+  }
+  /**
+   * All puts of a queue wait in one line. A call that `isAlone` shares its request with no other.
+   * @param {Record<string, any>[]} given @param {{ isAlone: boolean }} options @returns {Promise<Receipt[]>}
+   */
+  async #enqueue(given, { isAlone }) {
+    const [texts, path] = [given.map((job) => encodeFields(job, this.client._log)), this.#path];
+    const spans = given.map((job) => beginSend(String(this.name), job.tenant));
+    try {
+      const jobs = texts.map((text, i) => ({ text, traced: withCarrier(text, carrierOf(spans[i]?.context)), context: spans[i]?.context }));
+      const size = isAlone ? Infinity : jobs.reduce((sum, job) => sum + Buffer.byteLength(job.traced), 0);
+      const receipts = await this.client._puts.add(path, { jobs, declaration: this.#declaration }, size, this.#put, this.client.timeout);
+      spans.forEach((span, i) => span?.identify(receipts[i].id));
+      return receipts;
+    } catch (error) {
+      for (const span of spans) span?.fail(error);
+      throw error;
+    } finally {
+      for (const span of spans) span?.end();
+    }
+  }
   /** Each job has the context of its own put. The request joins a trace only if all its jobs belong to that trace. @type {Send} */
-  #put = async (jobs) => {
+  #put = async (calls) => {
+    for (const declaration of new Set(calls.map((call) => call.declaration))) await declaration?.store(this.client._members);
+    const jobs = calls.flatMap((call) => call.jobs);
     const contexts = jobs.map((job) => job.context);
     const body = `{"jobs":[${jobs.map((job) => job.text)}]}`;
     const tracedBody = contexts.some(Boolean) ? `{"jobs":[${jobs.map((job) => job.traced)}]}` : body;
     const outgoing = { method: "POST", path: `${this.#path}/jobs`, body, tracedBody };
     const { text, answer } = await this.client._members.send(outgoing, { once: true, context: commonContext(contexts) });
-    return decodeAnswer(text, answer).ids;
+    const { ids, duplicates } = decodeAnswer(text, answer);
+    const receipts = jobs.map((_, i) => ({ id: ids[i], is_duplicate: duplicates[i] }));
+    return calls.map((call) => receipts.splice(0, call.jobs.length));
   };
   /** @type {Send} */
   #results = async (items) => {
@@ -2171,16 +2460,16 @@ var Queue = class {
 };
 
 // src/shared-map.mjs
-import { inspect as inspect7, types as types4 } from "node:util";
+import { inspect as inspect8, types as types5 } from "node:util";
 function checkMapKey(key) {
-  if (typeof key === "string" || types4.isUint8Array(key)) return;
-  throw new HoltError("invalid", `the key of a map is a text or bytes, not ${inspect7(key, { depth: 0 })}; convert it with String()`);
+  if (typeof key === "string" || types5.isUint8Array(key)) return;
+  throw new HoltError("invalid", `the key of a map is a text or bytes, not ${inspect8(key, { depth: 0 })}; convert it with String()`);
 }
 function conditionOf(options) {
   if (!("revision" in options)) return {};
   const { revision } = options;
   if (!Number.isSafeInteger(revision) || Number(revision) < 0) {
-    throw new HoltError("invalid", `\`revision\` is that of an entry, not ${inspect7(revision)}; for a key that is absent, call insert()`);
+    throw new HoltError("invalid", `\`revision\` is that of an entry, not ${inspect8(revision)}; for a key that is absent, call insert()`);
   }
   return { "If-Match": `"${revision}"` };
 }
@@ -2269,7 +2558,8 @@ var Workflow = class {
   }
   /**
    * Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept.
-   * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id" | "expires" | "expires_at"> & { key_seed?: string }} [options]
+   * @param {Id} id @param {unknown} [input]
+   * @param {Omit<PutOptions, "id" | "expires" | "expires_at" | "remember"> & { key_seed?: string }} [options]
    * @returns {Promise<boolean>}
    */
   async start(id, input, options = {}) {
@@ -2278,7 +2568,7 @@ var Workflow = class {
   }
   /**
    * Put a signal into the inbox of a run, unless one of its last 100 signals had this `signal_id`. False: the run has ended.
-   * @param {string} id @param {string} name @param {unknown} [value] @param {{ signal_id?: string }} [options] @returns {Promise<boolean>}
+   * @param {Id} id @param {string} name @param {unknown} [value] @param {{ signal_id?: Id }} [options] @returns {Promise<boolean>}
    */
   async signal(id, name, value, options = {}) {
     checkOptions(options, ["signal_id"]);
@@ -2286,7 +2576,7 @@ var Workflow = class {
   }
   /**
    * Have a run undo its steps and end; with `force` it ends at once. False: it has ended before.
-   * @param {string} id @param {{ reason?: string, force?: boolean }} [options] @returns {Promise<boolean>}
+   * @param {Id} id @param {{ reason?: string, force?: boolean }} [options] @returns {Promise<boolean>}
    */
   async cancel(id, options = {}) {
     checkOptions(options, ["reason", "force"]);
@@ -2294,7 +2584,7 @@ var Workflow = class {
   }
   /**
    * Let a stuck run go on; without an id, all of them. Returns how many. Throws "not_found" for a run that is not stuck.
-   * @param {string} [id] @param {{ skip?: string }} [options] @returns {Promise<number>}
+   * @param {Id} [id] @param {{ skip?: string }} [options] @returns {Promise<number>}
    */
   async retry(id, options = {}) {
     checkOptions(options, ["skip"]);
@@ -2303,7 +2593,7 @@ var Workflow = class {
   }
   /**
    * Let the stuck or failing runs go on now; with `skip`, those that have this record, which the code lacks. Returns how many.
-   * @param {{ tenant?: string, state?: "stuck" | "failing", skip?: string }} [options] @returns {Promise<number>}
+   * @param {{ tenant?: Id, state?: "stuck" | "failing", skip?: string }} [options] @returns {Promise<number>}
    */
   async retryAll(options = {}) {
     checkOptions(options, ["tenant", "state", "skip"]);
@@ -2311,7 +2601,7 @@ var Workflow = class {
   }
   /**
    * Cancel the open runs of a tenant, or in a state; the state "open" selects all. Returns how many.
-   * @param {{ tenant?: string, state?: string, reason?: string, force?: boolean }} options @returns {Promise<number>}
+   * @param {{ tenant?: Id, state?: string, reason?: string, force?: boolean }} options @returns {Promise<number>}
    */
   async cancelAll(options = {}) {
     checkOptions(options, ["tenant", "state", "reason", "force"]);
@@ -2319,21 +2609,21 @@ var Workflow = class {
   }
   /**
    * Run an ended run again, with its input and with new idempotency keys. False: it is open.
-   * @param {string} id @returns {Promise<boolean>}
+   * @param {Id} id @returns {Promise<boolean>}
    */
   async rerun(id) {
     return (await this.#ask("POST", "rerun", { run: id })).is_new;
   }
   /**
    * Delete an ended run, with its children and what its jobs have left. False: no such run was kept. Throws "locked" while any is open.
-   * @param {string} id @returns {Promise<boolean>}
+   * @param {Id} id @returns {Promise<boolean>}
    */
   async delete(id) {
     return (await this.#ask("POST", "delete", { run: id })).was_kept;
   }
   /**
    * What the run has returned. Throws "failed", "canceled", "stuck", or "timeout" after `wait`.
-   * @param {string} id @param {{ wait?: number }} [options] @returns {Promise<any>}
+   * @param {Id} id @param {{ wait?: number }} [options] @returns {Promise<any>}
    */
   async result(id, options = {}) {
     checkOptions(options, ["wait"]);
@@ -2349,7 +2639,7 @@ var Workflow = class {
       await sleep3(TICK * 1e3);
     }
   }
-  /** A run with its steps, or null. @param {string} id @returns {Promise<Run | null>} */
+  /** A run with its steps, or null. @param {Id} id @returns {Promise<Run | null>} */
   async get(id) {
     return this.#ask("GET", "run", { run: id }).catch((error) => {
       if (error.code !== "not_found") throw error;
@@ -2358,7 +2648,7 @@ var Workflow = class {
   }
   /**
    * All open runs, or those of one state and tenant; at most `count`. `prefix` selects by id, `since` and `before` by the end.
-   * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+   * @param {{ state?: RunState | "failing" | "ended", tenant?: Id, prefix?: string, since?: Time, before?: Time,
    *   count?: number }} [options] @returns {Promise<RunSummary[]>}
    */
   async runs(options = {}) {
@@ -2374,7 +2664,7 @@ var Workflow = class {
   }
   /**
    * At most 1,000 runs of the same list. Give its `cursor` as `after` for the next page.
-   * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+   * @param {{ state?: RunState | "failing" | "ended", tenant?: Id, prefix?: string, since?: Time, before?: Time,
    *   after?: string, count?: number }} [options]
    * @returns {Promise<{ runs: RunSummary[], has_more: boolean, cursor?: string }>}
    */
@@ -2402,7 +2692,7 @@ var Workflow = class {
    */
   async #ask(method, verb, fields) {
     const path = `${pathOf("workflow", this.name)}/${verb}`;
-    return this.client._request(method, path, fields, {
+    return this.client._request(method, path, apiFields(fields), {
       once: ["runs", "signal", "rerun"].includes(verb),
       context: verb === "result" ? void 0 : activeContext(),
       storesContext: method === "POST" && ["runs", "signal"].includes(verb)
@@ -2422,6 +2712,8 @@ var Client = class {
   _puts = new Batches();
   // All handles of a queue share these two, by the queue's path.
   _polls = new Batches({ isOrdered: false });
+  /** @type {Map<string, Declaration>} */
+  _declarations = /* @__PURE__ */ new Map();
   /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
   constructor(urls = [], options = {}) {
     checkOptions(options, ["token", "ca", "timeout", "textKeys", "log"]);
@@ -2439,10 +2731,12 @@ var Client = class {
   set timeout(seconds) {
     this._members.access.timeout = seconds;
   }
-  /** @param {string} name @param {never} [options] */
+  /**
+   * The handle's first `put` or `work` stores those of the options that have changed in the program.
+   * @param {string} name @param {QueueOptions} [options]
+   */
   queue(name, options) {
-    if (options !== void 0) throw new HoltError("invalid", "queue() takes only a name; set its options with `holt queue options`");
-    return new Queue(this, name);
+    return new Queue(this, name, options);
   }
   /** @param {string} name @param {never} [options] */
   workflow(name, options) {
@@ -2458,6 +2752,10 @@ var Client = class {
   emitter(name, options) {
     if (options !== void 0) throw new HoltError("invalid", "emitter() takes only a name; its options are written in Lua");
     return new Emitter(this, name);
+  }
+  /** The counts of each queue that the token may read. @returns {Promise<JobCounts[]>} */
+  async queues() {
+    return (await this.request("GET", "/queues")).queues;
   }
   /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
   async workflows() {

@@ -13,8 +13,10 @@ import { WAIT_MAX } from "./time.mjs";
 import { withCarrier } from "./traced-body.mjs";
 import { activeContext, carrierOf } from "./tracing.mjs";
 import { Workflow } from "./workflow.mjs";
+/** @import { Declaration, QueueOptions } from "./declaration.mjs" */
 /** @import { Log } from "./log.mjs" */
 /** @import { GoesOn } from "./members.mjs" */
+/** @import { JobCounts } from "./queue.mjs" */
 /** @import { Context } from "./tracing.mjs" */
 /** @import { RunCounts } from "./workflow.mjs" */
 
@@ -40,6 +42,8 @@ function durationOf(path, fields) {
 export class Client {
   _puts = new Batches(); // All handles of a queue share these two, by the queue's path.
   _polls = new Batches({ isOrdered: false });
+  /** @type {Map<string, Declaration>} */
+  _declarations = new Map();
 
   /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
   constructor(urls = [], options = {}) {
@@ -61,10 +65,12 @@ export class Client {
     this._members.access.timeout = seconds;
   }
 
-  /** @param {string} name @param {never} [options] */
+  /**
+   * The handle's first `put` or `work` stores those of the options that have changed in the program.
+   * @param {string} name @param {QueueOptions} [options]
+   */
   queue(name, options) {
-    if (options !== undefined) throw new HoltError("invalid", "queue() takes only a name; set its options with `holt queue options`");
-    return new Queue(this, name);
+    return new Queue(this, name, options);
   }
 
   /** @param {string} name @param {never} [options] */
@@ -83,6 +89,11 @@ export class Client {
   emitter(name, options) {
     if (options !== undefined) throw new HoltError("invalid", "emitter() takes only a name; its options are written in Lua");
     return new Emitter(this, name);
+  }
+
+  /** The counts of each queue that the token may read. @returns {Promise<JobCounts[]>} */
+  async queues() {
+    return (await this.request("GET", "/queues")).queues;
   }
 
   /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */

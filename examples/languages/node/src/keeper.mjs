@@ -3,6 +3,7 @@ import { writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import threads from "node:worker_threads";
 import { BATCH_MAX, Batches } from "./batches.mjs";
+import { Declaration } from "./declaration.mjs";
 import { HoltError, isTransient } from "./errors.mjs";
 import { LostHandlers } from "./lost.mjs";
 import { Members } from "./members.mjs";
@@ -16,6 +17,7 @@ const WATCH_PAUSE = 0.2; // A job that has run so long is watched for a cancel; 
 const WATCH_WAIT = 5;
 const WATCH_MAX = 10000;
 const LEAVING = 10; // the most that a stop waits for the cluster, after `drain`
+const CONTACT_LOST = new Error("It ends a reserve that must not reach a member before the options of the queue do.");
 
 /**
  * @typedef {{ text: string, id: string, visibility: number, timeout?: number, began: number, renewed: number, due: number,
@@ -41,6 +43,9 @@ class Keeper {
   #settings;
   #port;
   #members;
+  /** @type {Declaration | undefined} */
+  #declaration;
+  #outageCount = 0; // At the last declaration.
   #lost;
   #batches = new Batches();
   /** @type {Map<string, Lease>} */
@@ -66,6 +71,9 @@ class Keeper {
     this.#settings = settings;
     this.#port = port.on("message", (message) => this.#receive(message));
     this.#members = new Members(settings.access);
+    if (settings.declaration) {
+      this.#declaration = new Declaration(settings.path, settings.declaration, (warning) => this.#tell({ warning }));
+    }
     this.#lost = new LostHandlers(settings.workers, settings.drain);
   }
 
@@ -131,6 +139,7 @@ class Keeper {
         continue;
       }
       try {
+        if (this.#declaration) await this.#declare(this.#declaration);
         const body = JSON.stringify({ count, wait: POLL, visibility, worker: name });
         const outgoing = { method: "POST", path: `${path}/reserve`, body, onLate: this.#giveBack, onArriving: this.#expect };
         const reply = await this.#members.send(outgoing, { wait: POLL, goesOn: this.#goesOn });
@@ -138,6 +147,7 @@ class Keeper {
         if (reply.answer.jobs.length > 0) this.#admit(reply, this.#cutAt === Infinity);
         else await sleep(10); // a member that stops or reloads ends each poll at once
       } catch (error) {
+        if (error === CONTACT_LOST) continue;
         if (!(error instanceof HoltError)) throw error;
         if (this.#cutAt < Infinity) break;
         this.#tell({ warning: `no job is taken: ${error.message}`, error: fieldsOf(error) });
@@ -149,10 +159,20 @@ class Keeper {
     this.#isTaking = false;
   }
 
+  /** A member without a data directory forgets the options at a restart, so they follow each outage. @param {Declaration} declaration */
+  async #declare(declaration) {
+    if (this.#outageCount !== this.#members.outageCount) declaration.renew();
+    await declaration.store(this.#members, this.#goesOn);
+    this.#outageCount = this.#members.outageCount;
+  }
+
   /** @type {GoesOn} */
   #goesOn = (error, haveAllFailed) => {
-    if (haveAllFailed && !this.#isCutOff) this.#tell({ warning: `the worker keeps trying: ${error.message}`, error: fieldsOf(error) });
-    this.#isCutOff ||= haveAllFailed;
+    if (haveAllFailed && !this.#isCutOff) {
+      this.#isCutOff = true;
+      this.#tell({ warning: `the worker keeps trying: ${error.message}`, error: fieldsOf(error) });
+      if (this.#declaration) throw CONTACT_LOST;
+    }
     return this.#cutAt === Infinity;
   };
 

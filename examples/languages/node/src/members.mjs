@@ -56,6 +56,7 @@ export function splitConditions(method, path, fields) {
 export class Members {
   #hosts;
   #current = 0;
+  outageCount = 0; // The attempts that got no answer from a member.
   /** @type {Record<string, string>} */
   #headers = { "Content-Type": "application/json" };
 
@@ -115,6 +116,7 @@ export class Members {
         const isFinal = error.code === "timeout" || error.mayHaveRun; // A repeat would get the same answer.
         if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
         failures.add(host, address, error);
+        if (error.status === 0 || error.code === "unreachable") this.outageCount++;
         if (error.fullQueue && !failures.mayHaveRun) throw error; // All members have the same queue.
         if (address) {
           host.leave(address);

@@ -8,7 +8,7 @@ import { tracebackOf } from "./traceback.mjs";
  * @typedef {{ lease: string, id: string, body: any, key?: string, tenant?: string, attempts: number, fence: number,
  *   error?: string, idempotency_key?: string, unique_key: string, traceparent?: string, tracestate?: string }} Reserved
  * @typedef {{ access: Access, queue: string, path: string, workers: number, drain: number, visibility?: number, timeout?: number,
- *   name: string, signals: boolean }} Settings
+ *   name: string, signals: boolean, declaration?: string }} Settings `declaration` is the body of that request.
  * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, wantsReply?: boolean, canceled?: string, warning?: string,
  *   job?: string, error?: ErrorFields, end?: { error?: ErrorFields } }} FromKeeper `reserved` is the JSON text of the answer to a reserve.
  *   With `wantsReply` the keeper waits for any message, which is due when these jobs have begun. `job` and `error` belong to `warning`.

@@ -1,9 +1,11 @@
 // Starts, reads and steers runs.
 import { setTimeout as sleep } from "node:timers/promises";
+import { apiFields } from "./arguments.mjs";
 import { checkOptions, HoltError } from "./errors.mjs";
 import { pathOf } from "./members.mjs";
 import { now, TICK, WAIT_MAX } from "./time.mjs";
 import { activeContext } from "./tracing.mjs";
+/** @import { Id, Time } from "./arguments.mjs" */
 /** @import { Client } from "./client.mjs" */
 /** @import { PutOptions } from "./queue.mjs" */
 
@@ -38,7 +40,8 @@ export class Workflow {
 
   /**
    * Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept.
-   * @param {string} id @param {unknown} [input] @param {Omit<PutOptions, "id" | "expires" | "expires_at"> & { key_seed?: string }} [options]
+   * @param {Id} id @param {unknown} [input]
+   * @param {Omit<PutOptions, "id" | "expires" | "expires_at" | "remember"> & { key_seed?: string }} [options]
    * @returns {Promise<boolean>}
    */
   async start(id, input, options = {}) {
@@ -48,7 +51,7 @@ export class Workflow {
 
   /**
    * Put a signal into the inbox of a run, unless one of its last 100 signals had this `signal_id`. False: the run has ended.
-   * @param {string} id @param {string} name @param {unknown} [value] @param {{ signal_id?: string }} [options] @returns {Promise<boolean>}
+   * @param {Id} id @param {string} name @param {unknown} [value] @param {{ signal_id?: Id }} [options] @returns {Promise<boolean>}
    */
   async signal(id, name, value, options = {}) {
     checkOptions(options, ["signal_id"]);
@@ -57,7 +60,7 @@ export class Workflow {
 
   /**
    * Have a run undo its steps and end; with `force` it ends at once. False: it has ended before.
-   * @param {string} id @param {{ reason?: string, force?: boolean }} [options] @returns {Promise<boolean>}
+   * @param {Id} id @param {{ reason?: string, force?: boolean }} [options] @returns {Promise<boolean>}
    */
   async cancel(id, options = {}) {
     checkOptions(options, ["reason", "force"]);
@@ -66,7 +69,7 @@ export class Workflow {
 
   /**
    * Let a stuck run go on; without an id, all of them. Returns how many. Throws "not_found" for a run that is not stuck.
-   * @param {string} [id] @param {{ skip?: string }} [options] @returns {Promise<number>}
+   * @param {Id} [id] @param {{ skip?: string }} [options] @returns {Promise<number>}
    */
   async retry(id, options = {}) {
     checkOptions(options, ["skip"]);
@@ -76,7 +79,7 @@ export class Workflow {
 
   /**
    * Let the stuck or failing runs go on now; with `skip`, those that have this record, which the code lacks. Returns how many.
-   * @param {{ tenant?: string, state?: "stuck" | "failing", skip?: string }} [options] @returns {Promise<number>}
+   * @param {{ tenant?: Id, state?: "stuck" | "failing", skip?: string }} [options] @returns {Promise<number>}
    */
   async retryAll(options = {}) {
     checkOptions(options, ["tenant", "state", "skip"]);
@@ -85,7 +88,7 @@ export class Workflow {
 
   /**
    * Cancel the open runs of a tenant, or in a state; the state "open" selects all. Returns how many.
-   * @param {{ tenant?: string, state?: string, reason?: string, force?: boolean }} options @returns {Promise<number>}
+   * @param {{ tenant?: Id, state?: string, reason?: string, force?: boolean }} options @returns {Promise<number>}
    */
   async cancelAll(options = {}) {
     checkOptions(options, ["tenant", "state", "reason", "force"]);
@@ -94,7 +97,7 @@ export class Workflow {
 
   /**
    * Run an ended run again, with its input and with new idempotency keys. False: it is open.
-   * @param {string} id @returns {Promise<boolean>}
+   * @param {Id} id @returns {Promise<boolean>}
    */
   async rerun(id) {
     return (await this.#ask("POST", "rerun", { run: id })).is_new;
@@ -102,7 +105,7 @@ export class Workflow {
 
   /**
    * Delete an ended run, with its children and what its jobs have left. False: no such run was kept. Throws "locked" while any is open.
-   * @param {string} id @returns {Promise<boolean>}
+   * @param {Id} id @returns {Promise<boolean>}
    */
   async delete(id) {
     return (await this.#ask("POST", "delete", { run: id })).was_kept;
@@ -110,7 +113,7 @@ export class Workflow {
 
   /**
    * What the run has returned. Throws "failed", "canceled", "stuck", or "timeout" after `wait`.
-   * @param {string} id @param {{ wait?: number }} [options] @returns {Promise<any>}
+   * @param {Id} id @param {{ wait?: number }} [options] @returns {Promise<any>}
    */
   async result(id, options = {}) {
     checkOptions(options, ["wait"]);
@@ -127,7 +130,7 @@ export class Workflow {
     }
   }
 
-  /** A run with its steps, or null. @param {string} id @returns {Promise<Run | null>} */
+  /** A run with its steps, or null. @param {Id} id @returns {Promise<Run | null>} */
   async get(id) {
     return this.#ask("GET", "run", { run: id }).catch((error) => {
       if (error.code !== "not_found") throw error;
@@ -137,7 +140,7 @@ export class Workflow {
 
   /**
    * All open runs, or those of one state and tenant; at most `count`. `prefix` selects by id, `since` and `before` by the end.
-   * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+   * @param {{ state?: RunState | "failing" | "ended", tenant?: Id, prefix?: string, since?: Time, before?: Time,
    *   count?: number }} [options] @returns {Promise<RunSummary[]>}
    */
   async runs(options = {}) {
@@ -154,7 +157,7 @@ export class Workflow {
 
   /**
    * At most 1,000 runs of the same list. Give its `cursor` as `after` for the next page.
-   * @param {{ state?: RunState | "failing" | "ended", tenant?: string, prefix?: string, since?: number, before?: number,
+   * @param {{ state?: RunState | "failing" | "ended", tenant?: Id, prefix?: string, since?: Time, before?: Time,
    *   after?: string, count?: number }} [options]
    * @returns {Promise<{ runs: RunSummary[], has_more: boolean, cursor?: string }>}
    */
@@ -184,7 +187,7 @@ export class Workflow {
    */
   async #ask(method, verb, fields) {
     const path = `${pathOf("workflow", this.name)}/${verb}`;
-    return this.client._request(method, path, fields, {
+    return this.client._request(method, path, apiFields(fields), {
       once: ["runs", "signal", "rerun"].includes(verb),
       context: verb === "result" ? undefined : activeContext(),
       storesContext: method === "POST" && ["runs", "signal"].includes(verb),

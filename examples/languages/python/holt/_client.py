@@ -1,13 +1,24 @@
 """The two kinds of client."""
 
-from typing import Self
+from collections.abc import Callable
+from typing import Any, Concatenate, Self
 
 from ._emitter import AsyncEmitter, Emitter
-from ._io import ASYNCIO, BLOCKING, blocking
+from ._io import ASYNCIO, BLOCKING, P, T, blocking
+from ._job_info import JobCounts
 from ._map import AsyncMap, Map
 from ._members import Members
 from ._queue import AsyncQueue, Queue
 from ._workflow import AsyncWorkflow, RunCounts, Workflow
+
+
+def _opener(handle: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any, P], T]:
+    """A method of a client that makes a handle, and has the parameters of its class."""
+
+    def open_handle(self: Any, /, *args: P.args, **options: P.kwargs) -> T:
+        return handle(self, *args, **options)
+
+    return open_handle
 
 
 class AsyncClient(Members):
@@ -16,9 +27,7 @@ class AsyncClient(Members):
     _io = ASYNCIO
     request = Members._request
     close = Members._close
-
-    def queue(self, name: str) -> AsyncQueue:
-        return AsyncQueue(self, name)
+    queue = _opener(AsyncQueue)
 
     def workflow(self, name: str) -> AsyncWorkflow:
         return AsyncWorkflow(self, name)
@@ -28,6 +37,10 @@ class AsyncClient(Members):
 
     def emitter(self, name: str) -> AsyncEmitter:
         return AsyncEmitter(self, name)
+
+    async def queues(self) -> list[JobCounts]:
+        """The counts of each queue that the token may read."""
+        return list((await self._request("GET", "/queues"))["queues"])
 
     async def workflows(self) -> list[RunCounts]:
         """The open runs of each workflow that the token may read."""
@@ -46,10 +59,9 @@ class Client(Members):
     _io = BLOCKING
     request = blocking(Members._request)
     close = blocking(Members._close)
+    queues = blocking(AsyncClient.queues)
     workflows = blocking(AsyncClient.workflows)
-
-    def queue(self, name: str) -> Queue:
-        return Queue(self, name)
+    queue = _opener(Queue)
 
     def workflow(self, name: str) -> Workflow:
         return Workflow(self, name)

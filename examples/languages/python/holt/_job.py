@@ -3,9 +3,9 @@
 import threading
 import traceback
 from contextlib import suppress
-from datetime import timedelta
 from typing import Any, NamedTuple, NoReturn
 
+from ._arguments import Duration, seconds_of
 from ._errors import HoltError
 from ._tracing import Carrier, JobSpan
 from ._values import encode
@@ -79,17 +79,18 @@ class Job:
         """It raises, so that no request goes out without a key. An AttributeError would let `getattr` return its default."""
         raise HoltError("invalid", "a job has no idempotency_key; give job.unique_key to other systems, or use job.id within one queue")
 
-    def snooze(self, seconds: float) -> None:
+    def snooze(self, seconds: Duration) -> None:
         """When the handler has ended, the job waits so long and comes again. No attempt is spent."""
+        seconds = seconds_of(seconds)
         if not isinstance(seconds, (int, float)) or not 0 <= seconds <= 365 * 86400:
             raise HoltError("invalid", f"snooze takes seconds from 0 to a year, not {seconds!r}")
         self._outcome = Step("snooze", f'"seconds":{seconds}')
 
-    def nack(self, *, error: object = None, delay: float | timedelta | None = None) -> None:
+    def nack(self, *, error: object = None, delay: Duration | None = None) -> None:
         """When the handler has ended, this attempt has failed. The next one, if any is left, comes after `delay` or the queue's backoff."""
         step = Step("nack") if error is None else failure("nack", error, error)
         if delay is not None:
-            seconds = delay.total_seconds() if isinstance(delay, timedelta) else delay
+            seconds = seconds_of(delay)
             if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 <= seconds <= 365 * 86400:
                 raise HoltError("invalid", f"`delay` takes seconds from 0 to a year, not {delay!r}")
             step = step._replace(fields=",".join(filter(None, [step.fields, f'"delay":{float(seconds)}'])))

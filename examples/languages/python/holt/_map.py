@@ -4,6 +4,7 @@ from types import EllipsisType
 from typing import TYPE_CHECKING, Any, Generic, TypedDict, TypeVar, cast
 from urllib.parse import quote
 
+from ._arguments import Duration, seconds_of
 from ._errors import HoltError
 from ._io import blocking
 from ._members import Members, path_of
@@ -66,10 +67,10 @@ class _Map(Generic[_Client]):
             raise
         return {"key": key, "value": answer["value"], "revision": answer["revision"]}
 
-    async def _write(self, key: Key, value: Any, ttl: float | None, condition: dict[str, str]) -> int:
+    async def _write(self, key: Key, value: Any, ttl: Duration | None, condition: dict[str, str]) -> int:
         if value is None:
             raise RefusedValue("invalid", "a map cannot hold None; to delete the entry, call remove()")
-        return int((await self._ask("PUT", key, {"value": value, "ttl": ttl, **condition}))["revision"])
+        return int((await self._ask("PUT", key, {"value": value, "ttl": seconds_of(ttl), **condition}))["revision"])
 
 
 class AsyncMap(_Map["AsyncClient"]):
@@ -84,11 +85,11 @@ class AsyncMap(_Map["AsyncClient"]):
         """The value of a key with its revision, or None."""
         return await self._read(key)
 
-    async def set(self, key: Key, value: Any, *, ttl: float | None = None, revision: int | EllipsisType = ...) -> int:
+    async def set(self, key: Key, value: Any, *, ttl: Duration | None = None, revision: int | EllipsisType = ...) -> int:
         """Set the value of a key, and return its new revision. With `revision`, raises "contended" unless the entry still has it."""
         return await self._write(key, value, ttl, _condition(revision))
 
-    async def insert(self, key: Key, value: Any, *, ttl: float | None = None) -> bool:
+    async def insert(self, key: Key, value: Any, *, ttl: Duration | None = None) -> bool:
         """Set a key that is absent. False: the map has this key."""
         try:
             await self._write(key, value, ttl, {"If-None-Match": "*"})

@@ -14,7 +14,9 @@ from functools import partial
 from typing import Any, NamedTuple
 from urllib.parse import parse_qsl, quote, urlencode
 
+from ._arguments import Duration, seconds_of
 from ._batches import Batches
+from ._declarations import Declarations
 from ._errors import HoltError, is_transient, refusal
 from ._failures import Failures, is_unconnected
 from ._hosts import Host, reason
@@ -90,7 +92,7 @@ class Members:
     _io: Io
 
     def __init__(
-        self, urls: str | Sequence[str] = (), *, token: str | None = None, ca: str | None = None, timeout: float = 30,
+        self, urls: str | Sequence[str] = (), *, token: str | None = None, ca: str | None = None, timeout: Duration = 30,
         text_keys: bool = False, default: Default | None = None,
     ) -> None:
         """The defaults are HOLT_URL (URLs with commas between), HOLT_TOKEN and HOLT_CA (a PEM file). `timeout` limits each request.
@@ -106,7 +108,7 @@ class Members:
         token = token or os.getenv("HOLT_TOKEN")
         if token and not token.strip().isprintable():
             raise HoltError("invalid", "the token has a control character; give the secret alone, on one line")
-        self.timeout = timeout
+        self.timeout = seconds_of(timeout)
         self._text_keys = text_keys
         self._default = default
         self._hosts = [Host(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
@@ -116,6 +118,8 @@ class Members:
         self._tls = ssl.create_default_context(cafile=ca or os.getenv("HOLT_CA")) if has_tls else None
         self._batches = Batches()
         self._polls = Polls()
+        self._declarations = Declarations()
+        self._outage_count = 0  # The attempts that got no answer from a member.
 
     def _prepare(self, method: str, path: str, fields: Fields, once: bool) -> _Request:
         conditions, fields = _split_conditions(method, path, fields)
@@ -174,6 +178,11 @@ class Members:
         request = self._join_trace(request, carrier or {}, traced_body)
         return run(self._insist(BLOCKING, lambda: request, silence, goes_on))
 
+    async def _post_on(self, io: Io, path: str, fields: Fields, goes_on: GoesOn) -> None:
+        """A write that may be repeated and belongs to no trace, from the caller or from one of the library's threads."""
+        request = self._prepare("POST", path, fields, False)
+        await self._insist(io, lambda: request, SILENCE, goes_on)
+
     async def _close(self) -> None:
         """Close the idle connections."""
         for host in self._hosts:
@@ -202,6 +211,8 @@ class Members:
                     raise
                 last = error
             failures.add(host, address, last)
+            if last.status == 0 or last.code == "unreachable":
+                self._outage_count += 1
             if last.full_queue and not failures.may_have_run:  # All members have the same queue.
                 raise last
             deadline = min(latest, deadline + now() - began)  # The time that the operation may take does not count.

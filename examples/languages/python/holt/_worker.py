@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from . import _signals
 from ._batches import BATCH_MAX, Batches
+from ._declarations import Declaration
 from ._errors import HoltError, is_transient
 from ._handlers import Abandoned, Handler, Runner, describe, holds_unstarted
 from ._io import ASYNCIO, BLOCKING, TICK, Io, now, run
@@ -43,6 +44,11 @@ class Options(NamedTuple):
     timeout: float | None
     name: str | None
     signals: bool
+    declaration: Declaration | None
+
+
+class _ContactLost(Exception):
+    """Ends a reserve that must not reach a member before the queue's options do."""
 
 
 class _Claim:
@@ -78,6 +84,8 @@ class Worker:
         self._pid = os.getpid()
         name = options.name or f"{socket.gethostname()[:48]}:{self._pid}"
         self._reserve = {"wait": _POLL, "visibility": options.visibility, "worker": name}
+        self._declaration = options.declaration
+        self._outage_count = client._outage_count  # At the last declaration.
         self._batches = Batches()
         self._runner = Runner(queue, handler, host)
         self._changed = threading.Condition()  # guards the next seven
@@ -142,6 +150,7 @@ class Worker:
                     return
                 fields = self._reserve | {"count": self._room()}
             try:
+                self._declare()
                 asked = now()
                 answer = self._client._post(self._path + "/reserve", fields, goes_on=self._goes_on, preview=self._preview)
                 self._is_cut_off, self._arriving = False, []
@@ -149,6 +158,8 @@ class Worker:
                     self._admit(answer, min(now(), asked + _POLL))
                 else:
                     time.sleep(0.01)  # a member that stops or reloads ends each poll at once
+            except _ContactLost:
+                continue
             except Exception as error:
                 self._arriving = []
                 if self._is_stopping():
@@ -157,6 +168,14 @@ class Worker:
                 if not (isinstance(error, HoltError) and (is_transient(error) or error.code == "codec")):  # one job's body
                     self._error = error
                     self._stop()
+
+    def _declare(self) -> None:
+        """A member without a data directory forgets the queue's options at a restart, so they follow each outage."""
+        if self._declaration:
+            if self._outage_count != self._client._outage_count:
+                self._declaration.renew()
+            run(self._declaration.store(self._client, BLOCKING, self._goes_on))
+            self._outage_count = self._client._outage_count
 
     def _preview(self, beginning: bytearray) -> bool:
         found = _ARRIVING.match(beginning)
@@ -172,6 +191,8 @@ class Worker:
         if have_all_failed and not self._is_cut_off:
             self._is_cut_off = True
             self._warn(f"the worker keeps trying: {error}")
+            if self._declaration:
+                raise _ContactLost
         return not self._is_stopping()
 
     def _admit(self, answer: dict[str, Any], leased: float) -> None:

@@ -3,6 +3,7 @@
 import math
 from typing import TYPE_CHECKING, Any, Generic, Literal, NotRequired, TypedDict, TypeVar, cast
 
+from ._arguments import Duration, Id, Time, api_fields, seconds_of, text_of
 from ._errors import HoltError
 from ._io import TICK, blocking, now
 from ._members import Members, path_of
@@ -114,11 +115,8 @@ class _Workflow(Generic[_Client]):
                 return count
 
     async def _ask(self, method: str, verb: str, **fields: Any) -> Any:
-        """A cancel, retry or delete may be repeated, and works without an Idempotency-Key while the cluster's state is full.
-
-        A field that is None is left out, so that its default applies.
-        """
-        fields = {name: value for name, value in fields.items() if value is not None}
+        """A cancel, retry or delete may be repeated, and works without an Idempotency-Key while the cluster's state is full."""
+        fields = api_fields(fields)
         path = f"{self._path}/{verb}"
         if method == "POST" and verb in ("runs", "signal"):
             return await self.client._post_with_context(path, fields)
@@ -130,14 +128,14 @@ class AsyncWorkflow(_Workflow["AsyncClient"]):
 
     async def start(
         self,
-        id: str,
+        id: Id,
         input: Any = None,
         *,
-        key: str | None = None,
-        tenant: str | None = None,
+        key: Id | None = None,
+        tenant: Id | None = None,
         priority: int | None = None,
-        delay: float | None = None,
-        at: float | None = None,
+        delay: Duration | None = None,
+        at: Time | None = None,
         key_seed: str | None = None,
     ) -> bool:
         """Start a run, whose idempotency keys derive from `key_seed` if it is given. False: a run with this id is open or kept."""
@@ -146,40 +144,41 @@ class AsyncWorkflow(_Workflow["AsyncClient"]):
         )
         return bool(answer["is_new"])
 
-    async def signal(self, id: str, name: str, value: Any = None, *, signal_id: str | None = None) -> bool:
+    async def signal(self, id: Id, name: str, value: Any = None, *, signal_id: Id | None = None) -> bool:
         """Put a signal into the inbox of a run, unless one of its last 100 signals had this `signal_id`. False: the run has ended."""
         return bool((await self._ask("POST", "signal", run=id, signal=name, value=value, signal_id=signal_id))["is_open"])
 
-    async def cancel(self, id: str, *, reason: str | None = None, force: bool = False) -> bool:
+    async def cancel(self, id: Id, *, reason: str | None = None, force: bool = False) -> bool:
         """Have a run undo its steps and end; with `force` it ends at once. False: it has ended before."""
         return bool((await self._ask("POST", "cancel", run=id, reason=reason, force=force))["is_open"])
 
     async def cancel_all(
-        self, *, tenant: str | None = None, state: str | None = None, reason: str | None = None, force: bool = False
+        self, *, tenant: Id | None = None, state: str | None = None, reason: str | None = None, force: bool = False
     ) -> int:
         """Cancel the open runs of a tenant, or in a state; the state "open" selects all. Returns how many."""
         return await self._steer("cancel_page", tenant=tenant, state=state, reason=reason, force=force)
 
-    async def retry_all(self, *, tenant: str | None = None, state: Literal["stuck", "failing"] = "stuck", skip: str | None = None) -> int:
+    async def retry_all(self, *, tenant: Id | None = None, state: Literal["stuck", "failing"] = "stuck", skip: str | None = None) -> int:
         """Let the stuck or failing runs go on now; with `skip`, those that have this record, which the code lacks. Returns how many."""
         return await self._steer("retry_page", tenant=tenant, state=state, skip=skip)
 
-    async def retry(self, id: str | None = None, *, skip: str | None = None) -> int:
+    async def retry(self, id: Id | None = None, *, skip: str | None = None) -> int:
         """Let a stuck run go on; without an id, all of them. Returns how many. Raises "not_found" for a run that is not stuck."""
         if id is None and skip is not None:
             return await self._steer("retry_page", state="stuck", skip=skip)
         return int((await self._ask("POST", "retry_all") if id is None else await self._ask("POST", "retry", run=id, skip=skip))["count"])
 
-    async def rerun(self, id: str) -> bool:
+    async def rerun(self, id: Id) -> bool:
         """Run an ended run again, with its input and with new idempotency keys. False: it is open."""
         return bool((await self._ask("POST", "rerun", run=id))["is_new"])
 
-    async def delete(self, id: str) -> bool:
+    async def delete(self, id: Id) -> bool:
         """Delete an ended run, its children and what its jobs have left. False: none was kept. Raises "locked" while any is open."""
         return bool((await self._ask("POST", "delete", run=id))["was_kept"])
 
-    async def result(self, id: str, *, wait: float = 0) -> Any:
+    async def result(self, id: Id, *, wait: Duration = 0) -> Any:
         """What the run has returned. Raises "failed", "canceled", "stuck", or "timeout" after `wait`."""
+        id, wait = text_of("id", id), seconds_of(wait)
         deadline, run = now() + wait, f"run '{id}' of workflow '{self.name}'"
         while True:
             found = await self.client._poll("GET", self._path + "/result", {"run": id}, deadline)
@@ -191,7 +190,7 @@ class AsyncWorkflow(_Workflow["AsyncClient"]):
                 raise HoltError("timeout", f"{run} has not ended within {wait:g} s; give a longer `wait`, and see with `get` why it waits")
             await self.client._io.sleep(TICK)  # a member that stops or reloads ends each poll at once
 
-    async def get(self, id: str) -> Run | None:
+    async def get(self, id: Id) -> Run | None:
         """A run with its steps, or None."""
         try:
             return cast(Run, await self._ask("GET", "run", run=id))
@@ -204,10 +203,10 @@ class AsyncWorkflow(_Workflow["AsyncClient"]):
         self,
         *,
         state: RunState | Literal["failing", "ended"] | None = None,
-        tenant: str | None = None,
+        tenant: Id | None = None,
         prefix: str | None = None,
-        since: float | None = None,
-        before: float | None = None,
+        since: Time | None = None,
+        before: Time | None = None,
         count: int | None = None,
     ) -> list[RunSummary]:
         """All open runs, or those of one state and tenant; at most `count`. `prefix` selects by id, `since` and `before` by the end."""
@@ -226,10 +225,10 @@ class AsyncWorkflow(_Workflow["AsyncClient"]):
         self,
         *,
         state: RunState | Literal["failing", "ended"] | None = None,
-        tenant: str | None = None,
+        tenant: Id | None = None,
         prefix: str | None = None,
-        since: float | None = None,
-        before: float | None = None,
+        since: Time | None = None,
+        before: Time | None = None,
         after: str | None = None,
         count: int = 100,
     ) -> RunPage:

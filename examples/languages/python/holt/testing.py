@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Self
 from urllib.parse import urlsplit
 
+from ._arguments import Duration, seconds_of
 from ._client import Client
 from ._errors import HoltError
 
@@ -105,14 +106,14 @@ class Node:
             return f"/ready does not answer: {error}"
 
 
-def start_node(script: str | os.PathLike[str] | None = None, *, program: str | None = None, timeout: float = 30) -> Node:
+def start_node(script: str | os.PathLike[str] | None = None, *, program: str | None = None, timeout: Duration = 30) -> Node:
     """Run a Lua script, by default that of a bare member, with the API at a free port. It returns when the node is ready.
 
     `program` is by default HOLT_PROGRAM, else `holt` in the PATH. Raises "not_found", "failed" or "timeout".
     """
     node = Node(program or os.getenv("HOLT_PROGRAM") or "holt", script)
     try:
-        node._wait_until_ready(timeout)
+        node._wait_until_ready(seconds_of(timeout))
     except BaseException:
         node.close()
         raise

@@ -10,6 +10,10 @@ const worker = queue.work(async (job: Job) => job.signal.aborted || job.attempts
 await queue.result(id, { wait: 1 }).catch((error) => error instanceof HoltError && error.code.length);
 await worker.close();
 queue.work((job) => job.nack({ error: new Error("busy"), delay: 5 }));
+const bulk = client.queue("bulk", { attempts: 5, backoff: { min: 2 } });
+const [receipt] = await bulk.putMany([{ body: 1, id: 17, at: new Date(), remember: 0 }]);
+if (receipt.is_duplicate && (await bulk.get(17n))?.state === "dead") await bulk.retry(receipt.id);
+await bulk.configure({ max_jobs: (await bulk.counts()).ready, keep: false });
 const { handled, silent } = await client.emitter("alerts").publish("fire", "attic", 2);
 await client.emitter("alerts").subscribers(handled[0] ?? silent[0].node);
 test("a node", async (t) => {
@@ -19,6 +23,8 @@ test("a node", async (t) => {
 
 // @ts-expect-error The option is misspelled.
 await queue.put(1, { tennant: "acme" });
+// @ts-expect-error A retry needs an id.
+await queue.retry();
 // @ts-expect-error A job has no such field.
 queue.work((job) => job.payload);
 // @ts-expect-error An id is a text.

@@ -1,3 +1,5 @@
+from datetime import timedelta
+
 from kit import PREFIX, attempt, connect, kill_member, run
 
 ODD_KEYS = ["", "..", "a/b?c=d&e#f", "1 + 1 %41", "ötter", b"\xff\x00"]
@@ -20,7 +22,7 @@ async def main():
     report["remove"].append(await attempt(writer.remove, "1B"))
 
     await attempt(writer.set, "2A", 1, ttl=3600)
-    await attempt(writer.insert, "2B", 2, ttl=3600)
+    await attempt(writer.insert, "2B", 2, ttl=timedelta(hours=1))
     await attempt(writer.set, "2C", {"row": 2})
     head = await attempt(reader.page, prefix="2", limit=2)
     pages = [head, await attempt(reader.page, prefix="2", after=head["entries"][-1]["key"])]

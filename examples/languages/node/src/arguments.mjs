@@ -1,0 +1,36 @@
+// The ids and times that applications have, in the forms that the API takes.
+import { inspect, types } from "node:util";
+import { HoltError } from "./errors.mjs";
+
+/**
+ * @typedef {string | number | bigint} Id An integer stands for its digits.
+ * @typedef {number | Date} Time A number is seconds since 1970.
+ */
+
+const IDS = new Set(["id", "job", "key", "run", "signal_id", "tenant"]);
+const TIMES = new Set(["at", "before", "expires_at", "since"]);
+
+/**
+ * An integer must not travel as one: to the API it is the number of a job, which is another job than the one with this id.
+ * @param {string} name @param {Id} id @returns {string}
+ */
+export function textOf(name, id) {
+  if (typeof id === "bigint" || Number.isSafeInteger(id)) return String(id);
+  if (id == null || typeof id === "number" || typeof id === "boolean") {
+    const advice = Number.isInteger(id) ? "; from 2^53 on, give a BigInt" : "";
+    throw new HoltError("invalid", `\`${name}\` is a text or an integer, not ${inspect(id)}${advice}`);
+  }
+  return id;
+}
+
+/** @param {string} name @param {any} value */
+function convert(name, value) {
+  if (value == null) return value;
+  if (IDS.has(name)) return textOf(name, value);
+  if (!TIMES.has(name) || !types.isDate(value)) return value;
+  if (Number.isNaN(value.getTime())) throw new HoltError("invalid", `\`${name}\` is an invalid Date`);
+  return value.getTime() / 1000;
+}
+
+/** The fields of a request about jobs or runs. @param {Record<string, any>} fields @returns {Record<string, any>} */
+export const apiFields = (fields) => Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, convert(name, value)]));
