@@ -84,7 +84,7 @@ describe("in an empty folder,", function()
         assert.equal("holt.cjs\nholt.d.cts\nholt.d.mts\nholt.mjs\npackage.json", found)
       end)
 
-      with_tool("node", "runs a job by `require` and one by `import`, in copies that know each other's errors and Maps", function()
+      with_tool("node", "runs a job by `require` and one by `import`, in copies that share errors, Maps and signals", function()
         assert.equal("42 42", run_in(name, "node both.cjs"))
       end)
 

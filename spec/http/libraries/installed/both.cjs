@@ -28,6 +28,11 @@ async function main() {
   shelves[8] = "rice";
   await other.map("stock").set("shelves", shelves);
   assert.equal((await other.map("stock").get("shelves")).get(8), "rice");
+
+  const workers = [one, other].map((client) => client.queue("idle").work(() => {}));
+  process.on("SIGTERM", () => {}); // The program chooses its own end.
+  process.kill(process.pid, "SIGTERM");
+  await Promise.all(workers.map((worker) => worker.wait()));
   await node.close();
 }
 
