@@ -109,6 +109,27 @@ for _, place in ipairs { "member", "client" } do
         select(2, assert(poll:join())).results)
     end)
 
+    it("finishes a job with the reason why it has no result", function()
+      local null = holt.json.null
+      assert(node:queue("mail"):configure { keep = 600 })
+      ok("POST", "/queues/mail/jobs", { jobs = { { body = 1, id = "x" }, { body = 2, id = "y" }, { body = 3, id = "z" } } })
+      local taken = ok("POST", "/queues/mail/reserve", { count = 3 }, nil, "worker").jobs
+      local leases = { taken[1].lease, taken[2].lease }
+      for _, fields in ipairs {
+        { not_kept = { "odd" } }, { not_kept = { 1, null } }, { not_kept = { "odd", null }, results = { 1, 2 } },
+      } do
+        fields.leases = leases
+        assert.same({ 400, "invalid" }, (refusal("POST", "/queues/mail/ack", fields, nil, "worker")))
+      end
+      ok("POST", "/queues/mail/ack", { leases = leases, not_kept = { "odd", null }, results = { null, 2 } }, nil, "worker")
+      ok("POST", "/queues/mail/ack", { leases = { taken[3].lease }, not_kept = { "a cycle" } }, nil, "worker")
+      assert.same({
+        { id = "x", state = "done", error = "the result was not kept: odd" },
+        { id = "y", state = "done", result = 2 },
+        { id = "z", state = "done", error = "the result was not kept: a cycle" },
+      }, ok("POST", "/queues/mail/results", { ids = { "x", "y", "z" } }, nil, "support").results)
+    end)
+
     it("frees the keys of canceled jobs when their worker reports, but not when it extends", function()
       local queue = node:queue("keyed")
       for _, id in ipairs { "a1", "b1", "a2", "b2" } do
