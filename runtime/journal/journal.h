@@ -165,6 +165,7 @@ struct holt_journal_emit {
   /* From here on the journal's; readable while it waits. */
   uint32_t have;   /* others that have it */
   uint64_t number; /* of the entry, 0 until it has one */
+  uint32_t chain;  /* Of the entry, once it waits for other holders. */
   uint8_t hash[32];
   bool is_in_doubt; /* It has failed with HOLT_EIO, but the next start may find it on the disk. */
   struct holt__batch *batch;
@@ -175,6 +176,11 @@ struct holt_journal_emit {
  * wait for some of it). */
 int holt_journal_emit(struct holt_journal *journal, struct holt_journal_emit *emit, struct holt_buf name,
                       struct holt_buf payload);
+/* Let `emit` wait for the holders of a stored entry, of any author, as if it had just written that entry.
+ * 0: they have it, and `cb` will not run. HOLT_EAGAIN: `cb` runs once they do. Errors: HOLT_ENOTFOUND,
+ * HOLT_ECORRUPT, HOLT_EIO, HOLT_ECLOSED. */
+int holt_journal_confirm(struct holt_journal *journal, struct holt_journal_emit *emit,
+                         const uint8_t hash[32]);
 /* Whether an emit that has not been answered is on the disk here, and waits for other holders. */
 bool holt_journal_emit_is_durable(const struct holt_journal_emit *emit);
 /* Forget the caller; the entry is written all the same. */

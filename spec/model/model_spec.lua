@@ -25,6 +25,7 @@ local NO_MODEL = {
   call_send = "calls are not shared objects",
   journal_append = "journals are not in the cluster's log",
   journal_read = "journals are not in the cluster's log",
+  journal_skip = "journals are not in the cluster's log",
   object_lift_hold = "it is about the members, not about an object",
   object_scrub = "it is about the files of the members, not about an object",
   job_watch = "it only waits for the end of a lease, which `extend` shows too",

@@ -174,7 +174,7 @@ end
 
 -- The fields of requests that an audit line shows, with their names there. No other field reaches it.
 local AUDITED_FIELDS = { name = "object", client = "object", outbox = "object", run = "item", job = "item", event = "item",
-  tenant = "tenant", state = "state", signal = "signal", force = "force", is_forced = "force" }
+  position = "item", tenant = "tenant", state = "state", signal = "signal", force = "force", is_forced = "force" }
 
 ---@param jobs any
 ---@return any id Nil unless this is a list of one job.

@@ -37,7 +37,7 @@ local verb = {
       help = "text, or json for one object per line (default: text; env: HOLT_LOG_FORMAT)" },
   }),
   arguments = { min = 0, max = 1, names = "SCHEMA" },
-  verbs = { "tail", "export", "import", "verify", "log", "stats", "check", "compact", "release" },
+  verbs = { "tail", "export", "import", "verify", "log", "stats", "check", "compact", "release", "skip" },
 }
 
 -- SIGTERM and SIGINT: close and end; the second one ends at once.

@@ -10,6 +10,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
+local letters = require("holt.journal.letters")
 local lists = require("holt.util.lists")
 local log_context = require("holt.script.log_context")
 local options = require("holt.util.options")
@@ -25,6 +26,7 @@ local M = {}
 local RULES = {
   batch = { "integer", min = 1, max = batches.MAX },
   cursor = { "string" },
+  dead = { "table" },
   from = { "string|table|integer" },
   group = { "string" },
   key = { "string" },
@@ -192,11 +194,54 @@ local function note_batch_failure(handler, outcome, problem, entry)
   end
 end
 
--- Run the handler for one entry until it succeeds, or its retries are used up. Whether it has succeeded.
+-- Store the dead letter of an entry that is given up, however long that takes, since the offset must not pass the entry before.
+---@param position integer
+---@param err holt.Error
+---@param entry? holt.Entry Absent if the entry cannot be read.
+---@return boolean is_stored False if the handler was taken away or has lost its lock. The entry then comes again.
+local function store_letter(handler, position, err, entry)
+  local letter, id = letters.new(handler, position, err, entry)
+  local pauses = backoff.new(RETRY_MIN, RETRY_MAX, false)
+  local _ <close> = defer(function() handler.refused_letter = nil end)
+  while not has_lost_lock(handler) do
+    local refusal = letters.store(handler.dead, letter, id)
+    if not refusal then
+      return true
+    elseif handler.is_off then
+      break
+    end
+    stalls.refuse_letter(handler, position, refusal)
+    pause(handler, pauses:next_delay())
+  end
+  return false
+end
+
+-- The handler's reader has raised an error, and may have gone past an entry that it cannot read.
+---@param err holt.Error|{ entry?: holt.Entry, position?: integer }
+---@return boolean may_go_on
+local function note_read_error(handler, err)
+  report_unreadable(handler.log, handler.record, err)
+  local is_given_up = err.entry ~= nil or err.code == "corrupt"
+  if handler.dead and err.position and is_given_up then
+    return store_letter(handler, err.position, err)
+  end
+  return true
+end
+
+-- The pause before a retry. `log:skip` ends it.
+local function await_retry(handler, seconds)
+  handler.retry_gate = core.gate()
+  handler.is_waiting = true
+  handler.retry_gate:wait(seconds)
+  handler.is_waiting = false
+end
+
+-- Run the handler for one entry until it succeeds, its retries are used up, or it is skipped. Whether it has succeeded.
 -- With the option `batch` it gets `handler.entries`, which begin with this entry. Several entries have only one attempt.
 local function handle(log, handler, entry)
   local pauses = backoff.new(RETRY_MIN, RETRY_MAX, false)
   stalls.begin_entry(handler, entry.position)
+  handler.is_skipped = false
   for attempt = 1, math.huge do
     local outcome, problem = try(handler, entry)
     local ok = not outcome or acks.is_refused(entry)
@@ -208,20 +253,24 @@ local function handle(log, handler, entry)
     end
     local err = note_failure(handler, outcome, problem, entry, attempt)
     handler.failure = err
-    if attempt > handler.retries then
-      if handler.cursor or handler.group then
+    if attempt <= handler.retries and not handler.is_skipped then
+      await_retry(handler, pauses:next_delay())
+    end
+    if has_lost_lock(handler) then
+      return false
+    elseif attempt > handler.retries or handler.is_skipped then
+      handler.failure = nil -- There is nothing left to skip.
+      if handler.dead and not store_letter(handler, handler.busy_at, err, entry) then
+        return false
+      elseif handler.cursor or handler.group then
         log.events:fire("skipped", entry, err)
       end
-      return false
-    end
-    pause(handler, pauses:next_delay())
-    if has_lost_lock(handler) then
       return false
     end
   end
 end
 
-local function next_entry(log, handler, read)
+local function next_entry(handler, read)
   while true do
     handler.is_waiting = true
     local ok, entry = pcall(read or handler.reader, read and handler.reader)
@@ -232,8 +281,9 @@ local function next_entry(log, handler, read)
       return nil
     end
     local err = as_error(entry)
-    report_unreadable(log, handler.record, err)
-    if err.code == "io" then
+    if not note_read_error(handler, err) or handler.is_off then
+      return nil
+    elseif err.code == "io" then
       pause(handler, 1)
     end
   end
@@ -271,9 +321,9 @@ end
 
 local function handle_batches(log, handler)
   while not handler.is_off do
-    local entries = { next_entry(log, handler) }
+    local entries = { next_entry(handler) }
     for count = 2, entries[1] and handler.batch or 0 do
-      entries[count] = next_entry(log, handler, reader.gather)
+      entries[count] = next_entry(handler, reader.gather)
       if not entries[count] then
         break
       end
@@ -295,7 +345,7 @@ local function handle_all(log, handler)
     if handled % BATCH == 0 then
       pause(handler, 0)
     end
-    local entry = next_entry(log, handler)
+    local entry = next_entry(handler)
     if not entry or handler.is_off then
       break
     end
@@ -332,7 +382,7 @@ local function run(log, handler)
   local _ <close> = log_context.provide(log_fields, handler)
   local _ <close> = invoke.keep_answers(handler)
   if handler.group then
-    scope.as_work(groups().serve, handler, handle, function(_, err) report_unreadable(log, handler.record, err) end)
+    scope.as_work(groups().serve, handler, handle, function(_, err) note_read_error(handler, err) end)
   else
     scope.as_work(handler.batch and handle_batches or handle_all, log, handler)
   end
@@ -462,6 +512,9 @@ function M.add(log, method, name, f, given)
   if given.group then
     groups().check(log, given, what)
   end
+  if given.dead then
+    letters.check(log, given.dead, what)
+  end
   local is_kept = given.cursor or given.group
   local retries_always = is_kept or given.retry_returned
   local known, full = log.codecs:find(name)
@@ -480,6 +533,7 @@ function M.add(log, method, name, f, given)
     group = given.group,
     key = given.key,
     batch = given.batch,
+    dead = given.dead,
     from = given.from or (is_kept and "start" or "now"),
     retries = given.retries or (retries_always and math.huge or 0),
     retries_returned = retries_returned(given),
@@ -524,6 +578,23 @@ function M.remove(log, name, f)
     end
   end
   return found
+end
+
+---Let each handler give up its entry, if it is failing at this position or an earlier one. An attempt in progress ends first, and may
+---still succeed. Nothing is remembered, so a slower handler gets all its retries at these entries.
+---@param log holt.Log
+---@param position integer
+---@return integer count
+function M.skip(log, position)
+  local count = 0
+  for _, handler in ipairs(log.handlers) do
+    if handler.entry and handler.failure and handler.busy_at <= position then
+      handler.is_skipped = true
+      handler.retry_gate:open()
+      count = count + 1
+    end
+  end
+  return count
 end
 
 ---Take all away: the journal is closed.

@@ -13,6 +13,7 @@ local gaps = require("holt.journal.gaps")
 local group_retention = require("holt.journal.group_retention")
 local habits = require("holt.util.habits")
 local handlers = require("holt.journal.handlers")
+local ids = require("holt.journal.ids")
 local log_limit = require("holt.script.log_limit")
 local loop = require("holt.util.loop")
 local options = require("holt.util.options")
@@ -49,6 +50,7 @@ local EMIT_RULES = {
   majority = { "boolean" },
   timeout = { "seconds" },
   key = { "string" },
+  id = { "string" },
   raw = { "boolean" },
 }
 local RELEASE_RULES = { forget = { "boolean" }, timeout = { "seconds" } }
@@ -107,6 +109,9 @@ function Log:emit(name, message, opts)
   local waits_for_others = opts.majority or (opts.holders or 0) > 0
   if waits_for_others and not timeout then
     timeout = self.node.cluster_settings.request_timeout
+  end
+  if opts.id then
+    return unsendable.pass(ids.emit(self, full, bytes, opts, timeout))
   end
   return unsendable.pass(emit(self[1], full, bytes, opts.holders, timeout, opts.key, opts.majority))
 end
@@ -182,7 +187,8 @@ function Log:release(opts)
   return require("holt.objects.object").caught(pcall(self.node._feeds().release, self.node, self.name, opts))
 end
 
----Let cursors and groups give up the entries up to this position that they cannot read.
+---Let cursors and groups give up the entries up to this position that they cannot read, and let handlers give up those at
+---which they are failing now. True and the number of handlers and readers that were waiting.
 function Log:skip(position)
   if math.type(position) ~= "integer" or position < 1 then
     arguments.refuse("log:skip", "a position must be a whole number of 1 or more, not %s", tostring(position))
@@ -193,9 +199,7 @@ function Log:skip(position)
   elseif position >= after then
     return errors.fail("not_found", ("log:skip: there is no position %d, this journal ends at %d"):format(position, after - 1))
   end
-  self.skipped_to = math.max(self.skipped_to, position)
-  stalls.wake(self)
-  return true
+  return true, handlers.skip(self, position) + stalls.skip(self, position)
 end
 
 --- Messages ----------------------------------------------------------------------------------------------------------

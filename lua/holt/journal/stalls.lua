@@ -1,10 +1,11 @@
 --- Cursors and groups that wait at an entry which they cannot read yet, since they would never come back to it.
 -- The wait shows in the log and in `log:stats().stalls`. It ends with a repair, a reload, or `log:skip`.
--- A handler that does not get past an entry, because it waits or fails, shows in the same way.
+-- A handler that does not get past an entry, because it waits, fails or cannot store a dead letter, shows in the same way.
 -- @module holt.journal.stalls
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local lists = require("holt.util.lists")
+local shell = require("holt.util.shell")
 local show = require("holt.util.show")
 local wait_queue = require("holt.util.wait_queue")
 
@@ -24,6 +25,14 @@ local function describe(log, position, code, message)
   local first, following = core.journal_bounds(log[1])
   local backlog = first and math.max(0, following - math.max(first, position)) or 0
   return { position = position, code = code, message = message, backlog = backlog }
+end
+
+---@param log table
+---@param position integer
+---@return string
+local function skip_command(log, position)
+  local name = log.name:find("[^%w._-]") and shell.quote(log.name) or log.name
+  return ("`holt journal skip %s %d --node %s`"):format(name, position, log.node.name)
 end
 
 ---Let those who wait try again.
@@ -59,8 +68,8 @@ end
 ---@param deadline number|nil
 function M.wait(log, who, err, deadline)
   local remedy = err.code == "corrupt" and "another holder repairs it" or "the script has a schema that reads it"
-  local message = show.utf8(("%s waits at position %d until %s (%s); log:skip(%d) gives the entry up"):format(who, err.position, remedy,
-    err.message, err.position))
+  local text = "%s waits at position %d until %s (%s); log:skip(%d) or %s gives the entry up"
+  local message = show.utf8(text:format(who, err.position, remedy, err.message, err.position, skip_command(log, err.position)))
   local former = log.stalls[who]
   if not former or former.position ~= err.position then
     core.log("warn", ("%s: journal '%s': %s"):format(log.node.name, log.name, message))
@@ -134,9 +143,18 @@ end
 ---@param handler table
 ---@return holt.JournalStall
 local function stall_of(handler)
+  local refused = handler.refused_letter
+  if refused then
+    local text = "%s has given up position %d, and cannot store its dead letter in '%s' (%s); later entries wait until it can"
+    local message = text:format(name_of(handler), refused.position, handler.dead.name, refused.err.message)
+    return describe(handler.log, refused.position, "stuck_handler", show.utf8(message))
+  end
   local cause = handler.failure and ("keeps failing (%s)"):format(handler.failure.message) or "has not returned"
   local text = "%s has been at position %d for over %d s and %s; later entries wait: mend the cause, or reload the script"
   local message = text:format(name_of(handler), handler.busy_at, HANDLER_STALL, cause)
+  if handler.failure then
+    message = ("%s; %s gives the entry up"):format(message, skip_command(handler.log, handler.busy_at))
+  end
   return describe(handler.log, handler.busy_at, "stuck_handler", show.utf8(message))
 end
 
@@ -150,11 +168,29 @@ local function wait_of(log, who)
   end
 end
 
+---Let cursors and groups give up the unreadable entries up to this position.
+---@param log table
+---@param position integer
+---@return integer count Of those that wait at one.
+function M.skip(log, position)
+  local count = 0
+  for who, stall in pairs(log.stalls) do
+    if stall.position <= position and wait_of(log, who) then
+      count = count + 1
+    end
+  end
+  log.skipped_to = math.max(log.skipped_to, position)
+  M.wake(log)
+  return count
+end
+
 ---What holds a handler up, if anything does.
 ---@param handler table
 ---@return holt.JournalStall|nil
 function M.of(handler)
-  if handler.entry then
+  if handler.refused_letter then
+    return stall_of(handler)
+  elseif handler.entry then
     return handler.is_stalled and stall_of(handler) or nil
   elseif handler.is_off then
     return nil
@@ -201,6 +237,18 @@ function M.begin_entry(handler, position)
   handler.watcher = handler.watcher or core.go_quiet(watch, handler)
 end
 
+---The handler's `dead` has refused the letter of this position. The stall is listed until `refused_letter` is cleared.
+---@param handler table
+---@param position integer
+---@param err holt.Error
+function M.refuse_letter(handler, position, err)
+  local is_new = not handler.refused_letter
+  handler.refused_letter = { position = position, err = err }
+  if is_new then
+    core.log("warn", ("%s: journal '%s': %s"):format(handler.log.node.name, handler.log.name, stall_of(handler).message))
+  end
+end
+
 ---@param log table
 ---@return holt.JournalStall[]|nil
 function M.list(log)
@@ -209,7 +257,12 @@ function M.list(log)
     list[#list + 1] = wait_of(log, who)
   end
   for _, handler in ipairs(log.stalled_handlers) do
-    if handler.entry then
+    if handler.entry and not handler.refused_letter then
+      list[#list + 1] = stall_of(handler)
+    end
+  end
+  for _, handler in ipairs(log.handlers) do
+    if handler.refused_letter then
       list[#list + 1] = stall_of(handler)
     end
   end

@@ -37,6 +37,16 @@ function core.journal_close(box) end
 ---@return holt.Error? err
 function core.journal_emit(box, name, payload, holders, timeout, key, needs_majority) end
 
+---Wait for the other holders of a stored entry, as `journal_emit` does.
+---@param box userdata
+---@param hash string
+---@param holders? integer
+---@param timeout? number
+---@param needs_majority? boolean
+---@return string|nil hash
+---@return holt.Error? err
+function core.journal_confirm(box, hash, holders, timeout, needs_majority) end
+
 ---At most `max` entries from a position on that lie before `limit`. With an error the entry behind them could not be read.
 ---@param box userdata
 ---@param position integer

@@ -21,6 +21,7 @@
 
 ---@class holt.EmitOptions
 ---@field key? string What the entry is about, such as `"order-17"`: 1 to 255 bytes. `log:read` finds its entries by an index.
+---@field id? string The `key`, and [write nothing](../use/journal.md#deduplication) if this replica keeps an entry of that name and key.
 ---@field raw? boolean The message is bytes, as `log:read { raw = true }` gives them. The schema may lack its name.
 ---@field holders? integer Wait until this many other replicas have the entry on their disks.
 ---@field majority? boolean Wait until a majority of the cluster's voters has the entry on disk.
@@ -44,6 +45,7 @@
 ---@field key? string Only entries with this key.
 ---@field batch? integer Call `f(messages, entries)` with two lists of up to this many entries, at most 1,000.
 ---@field retries? integer How often a failed handler runs again. Default: no limit with a cursor, a group or `retry_returned`, else 0.
+---@field dead? holt.Queue|holt.Log Store a [dead letter](../use/journal.md#dead-letters) there for each entry that is given up.
 ---A returned failure is retried like a raised error; otherwise it is logged. By default it is on with a cursor, a group or `batch`.
 ---@field retry_returned? boolean
 
@@ -62,7 +64,7 @@
 ---A cursor or group that waits at an entry which it cannot read.
 ---@class holt.JournalStall
 ---@field position integer Of the entry.
----@field code string `corrupt` or `schema`; `stuck_handler` for a handler that has spent 30 s on the entry.
+---@field code string `corrupt` or `schema`; `stuck_handler` for a handler that has spent 30 s on the entry, or whose `dead` refuses it.
 ---@field message string Who waits, and for what.
 ---@field backlog integer The entries from `position` on, of any name.
 
@@ -135,7 +137,7 @@ function JournalEvents:on(name, f) end
 ---@param message any
 ---@param options? holt.EmitOptions
 ---@return string|nil hash
----@return holt.Error? err schema, codec, too_large, disk_full, locked, io, timeout, closed
+---@return holt.Error|true|nil err schema, codec, too_large, disk_full, locked, io, timeout, closed. Beside a hash, `true`: a repeated `id`.
 function Log:emit(name, message, options) end
 
 ---Run `f(message, entry)` for each entry with this message, one after the other; with `cursor` or `group` from where it stopped.
@@ -179,9 +181,10 @@ function Log:get(hash) end
 function Log:cursor(name, where) end
 
 ---Let the cursors and groups of this node give up the entries up to this position that they cannot read. They handle all others.
+---A handler that is failing at such a position now gives up its entry too, into `dead`. It fails with `not_found` or `closed`.
 ---@param position integer
 ---@return true|nil ok
----@return holt.Error? err not_found, closed
+---@return integer|holt.Error count The number of handlers and readers that were waiting there.
 function Log:skip(position) end
 
 ---Remove the offset of a group, after its handler is removed at every node. A later group of that name handles all entries again.

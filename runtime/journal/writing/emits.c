@@ -3,6 +3,7 @@
  * Emits gather in a batch until the sealing before has ended. An emit is answered when its batch is durable,
  * or when as many other holders have it as it asks for, or a majority of the voters. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -171,30 +172,54 @@ void holt__emit_queue_fail_all(struct holt_journal *j, int code) {
     holt__emit_queue_fail(j, HOLT_CONTAINER(at, struct holt__batch, node), code);
 }
 
+/* Whether a durable entry is at all the holders that `emit` waits for. If a majority is missing, the journal
+ * asks for one. `voters` is read only if the emit needs a majority. */
+static bool check_holders(struct holt_journal *j, struct holt_journal_emit *emit,
+                          const struct holt__voters *voters) {
+  if (emit->chain >= holt_dag_chain_count(j->dag)) return false; /* The index could not be loaded again. */
+  emit->have = holt__replicas_holding(j, emit->chain, emit->number);
+  if (emit->needs_majority && !holt__majority_holds(j, voters, emit->chain, emit->number)) {
+    holt__majority_await(j, emit->chain, emit->number);
+    return false;
+  }
+  return emit->have >= emit->holders;
+}
+
 void holt__emit_queue_look(struct holt_journal *j) {
-  if (holt_list_is_empty(&j->emits->waiting) || j->self == UINT32_MAX) return;
-  struct holt_dag_author author;
   struct holt__voters voters;
   bool has_voters = false;
-  holt_dag_author(j->dag, j->self, &author);
   HOLT_LIST_EACH(&j->emits->waiting, at, next) {
     struct holt_journal_emit *emit = HOLT_CONTAINER(at, struct holt_journal_emit, node);
-    emit->have = holt__replicas_holding(j, author.chain, emit->number);
     if (emit->needs_majority && !has_voters) {
       holt__voters_look(j, &voters);
       has_voters = true;
     }
-    if (emit->needs_majority && !holt__majority_holds(j, &voters, author.chain, emit->number))
-      holt__majority_await(j, author.chain, emit->number);
-    else if (emit->have >= emit->holders)
-      answer(emit, 0);
+    if (check_holders(j, emit, &voters)) answer(emit, 0);
   }
 }
 
-static void await_majority(struct holt_journal *j, const struct holt_journal_emit *emit) {
-  struct holt_dag_author author;
-  holt_dag_author(j->dag, j->self, &author);
-  holt__majority_await(j, author.chain, emit->number);
+int holt_journal_confirm(struct holt_journal *j, struct holt_journal_emit *emit, const uint8_t hash[32]) {
+  struct holt_kv_txn *txn;
+  struct holt_logstore_entry entry;
+  struct holt__voters voters;
+  uint64_t position;
+  if (!holt__journal_is_running(j) || j->opens == 0) return HOLT_ECLOSED;
+  int rc = holt_kv_begin(j->all->kv, &txn);
+  if (rc != 0) return rc;
+  rc = holt_logstore_find(j->log, txn, hash, &position);
+  if (rc == 0) rc = holt_logstore_get(j->log, txn, position, &entry);
+  holt_kv_end(txn);
+  if (rc != 0) return rc;
+
+  emit->batch = NULL;
+  emit->chain = entry.chain;
+  emit->number = entry.number;
+  memcpy(emit->hash, hash, sizeof emit->hash);
+  holt__voters_look(j, &voters);
+  if (check_holders(j, emit, &voters)) return 0;
+  holt_list_init(&emit->node);
+  holt_list_push(&j->emits->waiting, &emit->node);
+  return HOLT_EAGAIN;
 }
 
 static void batch_durable(struct holt_journal *j, struct holt__batch *batch) {
@@ -206,9 +231,12 @@ static void batch_durable(struct holt_journal *j, struct holt__batch *batch) {
       answer(emit, 0);
       continue;
     }
+    struct holt_dag_author author;
+    holt_dag_author(j->dag, j->self, &author);
+    emit->chain = author.chain;
     emit->batch = NULL;
     holt_list_push(&j->emits->waiting, &emit->node);
-    if (emit->needs_majority) await_majority(j, emit);
+    if (emit->needs_majority) holt__majority_await(j, emit->chain, emit->number);
   }
   j->counts.emitted += batch->count;
   holt__emit_queue_discard(batch);

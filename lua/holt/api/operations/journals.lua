@@ -53,17 +53,34 @@ return {
     audit = "manual",
     summary = "Append an entry. The answer comes once it is on the disk.",
     request = schema.object({ name = NAME, type = TYPE, payload = PAYLOAD, key = KEY,
+      entry_id = schema.text("The entry's key. Nothing is written if this replica keeps an entry of that type and key.", 255),
       holders = schema.integer("Also wait until this many other replicas have it.", 0, 1000),
       majority = schema.boolean("Also wait until a majority of the cluster's voters has it.") }, "name", "type", "payload"),
-    answer = schema.object({ hash = HASH }, "hash"),
+    answer = schema.object({ hash = HASH, is_new = schema.boolean("With `entry_id`. False: an earlier entry has that id.") }, "hash"),
     run = function(call, request)
       local log = open(call, request.name)
-      local options = { key = request.key, holders = request.holders, majority = request.majority }
+      local options = { key = request.key, id = request.entry_id, holders = request.holders, majority = request.majority }
       local ok, hash, err = pcall(log.emit, log, request.type, request.payload, options)
       if not ok then
         error(type(hash) == "string" and errors.new("invalid", (hash:gsub("^[^\n]-%.lua:%d+: ", ""))) or hash, 0)
       end
-      return { hash = must(hash, err) }
+      local answer = { hash = must(hash, err) }
+      if request.entry_id then
+        answer.is_new = err ~= true
+      end
+      return answer
+    end,
+  },
+  journal_skip = {
+    method = "journal_skip", is_remote = true, rights = {}, errors = { "not_found" },
+    audit = "always",
+    summary = "Give up the entries up to a position at which this node's handlers are failing, or which they cannot read.",
+    request = schema.object({ name = NAME, position = schema.integer("In this node's replica.", 1) }, "name", "position"),
+    answer = schema.object({ count = schema.integer("The handlers and readers that were waiting.") }, "count"),
+    run = function(call, request)
+      local ok, count = open(call, request.name):skip(request.position)
+      must(ok, count)
+      return { count = count }
     end,
   },
   journal_release = {

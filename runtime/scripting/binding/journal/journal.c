@@ -247,10 +247,13 @@ void holt__journals_shut(struct lua_node *node) {
 }
 
 void holt_binding_journals(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"journal_open", l_journal_open},       {"journal_configure", l_journal_configure},
-      {"journal_names", l_journal_names},     {"journal_close", l_journal_close},
-      {"journal_emit", holt__l_journal_emit}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"journal_open", l_journal_open},
+                                       {"journal_configure", l_journal_configure},
+                                       {"journal_names", l_journal_names},
+                                       {"journal_close", l_journal_close},
+                                       {"journal_emit", holt__l_journal_emit},
+                                       {"journal_confirm", holt__l_journal_confirm},
+                                       {NULL, NULL}};
   luaL_newmetatable(L, HOLT__JOURNAL_TYPE);
   lua_pushcfunction(L, l_journal_gc);
   lua_setfield(L, -2, "__gc");

@@ -206,6 +206,18 @@ static int fail_at_once(lua_State *L, const struct lua_journal *journal, int cod
   return holt_lua_fail(L, &err);
 }
 
+/* The journal has taken `emit`: the task waits for its answer. */
+static int park(lua_State *L, struct lua_journal *journal, struct journal_emit *emit, uint64_t deadline_ms) {
+  emit->is_open = true;
+  emit->journal = journal;
+  journal->refs++;
+  holt_list_init(&emit->list);
+  holt_list_push(&journal->emits, &emit->list);
+  start_timer(L, emit, deadline_ms);
+  holt_wait_init(&emit->wait, L, emit_finish, emit_cancel);
+  return holt_wait_park(L, &emit->wait);
+}
+
 static int go_emit(lua_State *L, void *owner, int status, uint64_t deadline_ms) {
   struct lua_journal *journal = owner;
   if (journal->journal == NULL) return fail_at_once(L, journal, HOLT_ECLOSED, 0);
@@ -224,14 +236,7 @@ static int go_emit(lua_State *L, void *owner, int status, uint64_t deadline_ms) 
     if (rc == HOLT_EBUSY) return holt__pend(L, &journal->rooms, deadline_ms, go_emit, journal);
     return fail_at_once(L, journal, rc, payload.len);
   }
-  emit->is_open = true;
-  emit->journal = journal;
-  journal->refs++;
-  holt_list_init(&emit->list);
-  holt_list_push(&journal->emits, &emit->list);
-  start_timer(L, emit, deadline_ms);
-  holt_wait_init(&emit->wait, L, emit_finish, emit_cancel);
-  return holt_wait_park(L, &emit->wait);
+  return park(L, journal, emit, deadline_ms);
 }
 
 /* journal_emit(box, name, payload, holders, timeout, key, needs_majority) -> hash | nil, err. Without a time
@@ -248,4 +253,36 @@ int holt__l_journal_emit(lua_State *L) {
   lua_replace(L, 4);
   holt_wait_check(L);
   return go_emit(L, journal, 0, deadline_ms);
+}
+
+/* journal_confirm(box, hash, holders, timeout, needs_majority) -> hash | nil, err. The wait of journal_emit
+ * for other holders, for an entry that is stored already. */
+int holt__l_journal_confirm(lua_State *L) {
+  struct lua_journal *journal = holt__open_journal(L);
+  if (journal == NULL) return 2;
+  size_t len;
+  uint8_t hash[32];
+  const char *text = luaL_checklstring(L, 2, &len);
+  luaL_argcheck(L, len == 64 && holt__read_hex(hash, text, len), 2, "a hash must be 64 hexadecimal digits");
+  lua_Integer holders = luaL_optinteger(L, 3, 0);
+  luaL_argcheck(L, holders >= 0 && holders < 65536, 3, "the replica count must be from 0 to 65535");
+  uint64_t deadline_ms = holt__deadline(L, 4);
+  holt_wait_check(L);
+
+  struct journal_emit *emit = holt_alloc(sizeof *emit);
+  emit->emit.cb = on_written;
+  emit->emit.arg = emit;
+  emit->emit.holders = (uint32_t)holders;
+  emit->emit.needs_majority = lua_toboolean(L, 5);
+  int rc = holt_journal_confirm(journal->journal, &emit->emit, hash);
+  if (rc == HOLT_EAGAIN) return park(L, journal, emit, deadline_ms);
+  free(emit);
+  if (rc != 0) {
+    struct holt_err err;
+    holt_err_set(&err, rc, "emit: the entry was stored, but its holders cannot be counted: %s",
+                 holt_err_text(rc));
+    return holt_lua_fail(L, &err);
+  }
+  lua_pushvalue(L, 2);
+  return 1;
 }

@@ -39,6 +39,7 @@ void holt__journal_release(struct lua_journal *journal);
 
 /* journal_emit.c */
 int holt__l_journal_emit(lua_State *L);
+int holt__l_journal_confirm(lua_State *L);
 /* Whoever waits is told that it is closed. */
 void holt__journal_emits_shut(struct lua_journal *journal);
 

@@ -1,0 +1,117 @@
+--- The option `dead` of a handler: the letter of an entry that is given up, and how a queue or another journal takes it.
+-- @module holt.journal.letters
+local arguments = require("holt.util.arguments")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
+local reader = require("holt.journal.reader")
+local show = require("holt.util.show")
+
+local M = {}
+
+local MESSAGE = "Letter"
+local ERROR_MAX = 1000 -- Bytes. A letter without a payload fits into the smallest entry.
+local UNFIT = { codec = true, schema = true, too_large = true }
+local SAMPLE = { journal = "journal", name = "name", hash = "hash", key = "key", node = "node", time = 0.5, error = "error" }
+
+---@param dead any A queue or a journal.
+---@param letter table
+---@return string|nil bytes
+---@return any err
+local function encode(dead, letter)
+  if dead.kind == "queue" then
+    return core.object_encode(dead[1], letter)
+  end
+  return dead.codecs:encode(MESSAGE, letter)
+end
+
+---Raise unless `dead` can take letters. Otherwise the mistake would show only at the first bad entry.
+---@param log holt.Log
+---@param dead any
+---@param what string
+function M.check(log, dead, what)
+  local is_journal = getmetatable(dead) == getmetatable(log)
+  if dead == log or not (is_journal or rawget(dead, "kind") == "queue") then
+    arguments.refuse(what, "option 'dead' must be a queue, or another journal")
+  end
+  local bytes, err = encode(dead, SAMPLE)
+  if not bytes then
+    arguments.refuse(what, "option 'dead': '%s' cannot store a letter, which is a table (%s); give it the codec 'json' or 'msgpack'",
+      dead.name, err.message)
+  end
+end
+
+---The entry as it is stored, since the handler may have changed its copy. Nil if it is damaged, or retention has dropped it.
+---@param log holt.Log
+---@param position integer
+---@return holt.Entry|nil
+local function read_again(log, position)
+  local list = core.journal_read(log[1], position, 1, nil, position + 1)
+  return list and list[1] and (reader.decode(log, list[1]))
+end
+
+---@param handler table
+---@param position integer
+---@param err holt.Error|table
+---@param entry? holt.Entry Absent if the entry cannot be read. The error then tells what is known of it.
+---@return table letter
+---@return string id It is the same at each replica, so that a repeat after a crash is dropped.
+function M.new(handler, position, err, entry)
+  local log = handler.log
+  local source = err.entry or { hash = err.hash }
+  if entry then
+    source = read_again(log, position) or entry
+  end
+  local letter = {
+    journal = log.name,
+    name = source.name,
+    hash = source.hash,
+    key = source.key,
+    node = source.node,
+    time = source.time,
+    error = show.cut(show.utf8(err.message), ERROR_MAX),
+  }
+  if not encode(handler.dead, letter) then -- A key may have any bytes, and JSON takes only text.
+    letter.key = nil
+  end
+  if entry then
+    letter.payload = source.payload
+  end
+  local identity = source.hash or ("%s/%d"):format(log.id, position)
+  local cause = string.pack("s1s1s1s1", log.name, handler.group or "", handler.cursor or "", identity)
+  return letter, core.to_hex(core.digest("sha256", cause))
+end
+
+---@param dead any
+---@param letter table
+---@param id string
+---@return any result Nil after a failure. A repeat is none.
+---@return any err
+local function send(dead, letter, id)
+  if dead.kind == "queue" then
+    return dead:put(letter, { id = id })
+  end
+  return dead:emit(MESSAGE, letter, { id = id })
+end
+
+---Try once to store a letter. It loses a payload that does not fit.
+---@param dead holt.Queue|holt.Log
+---@param letter table
+---@param id string
+---@return holt.Error|nil refusal
+function M.store(dead, letter, id)
+  local ok, result, err = pcall(send, dead, letter, id)
+  if not ok and errors.is(result) and result.code == "canceled" then
+    error(result, 0)
+  elseif not ok then
+    return invoke.as_error({ value = result })
+  elseif result ~= nil then
+    return nil
+  elseif UNFIT[err.code] and letter.payload ~= nil then
+    letter.payload = nil
+    return M.store(dead, letter, id)
+  end
+  return err
+end
+
+return M
