@@ -321,7 +321,7 @@ local function check_as(schema, kind, is_lenient)
     return object_check(schema, is_lenient)
   elseif schema.enum then
     return enum_check(schema, kind)
-  elseif is_lenient or kind == "boolean" then
+  elseif is_lenient or kind == "boolean" or kind == "null" then
     return type_check(kind)
   elseif kind == "string" then
     return string_check(schema)
