@@ -112,7 +112,7 @@ describe("the dashboard", function()
       assert(odd:set_all { [42] = "7", ["42"] = 7, ["a b"] = 1, ["a  b"] = 2, list = list, text = ("<img src=x> "):rep(900) .. "end" })]])
     open("#objects?name=odd&key=42")
     page:wait_text("#rows", "42")
-    assert.same({ { "key", "value" }, { '"42"', "7" }, { "42", '"7"' } }, rows_of("rows"))
+    assert.same({ { "key", "value" }, { "42", '"7"' }, { '"42"', "7" } }, rows_of("rows"))
     click("[data-name=odd]")
     page:wait_text("#rows", '"a  b"%s+2%s+"a b"%s+1') -- This is the text as it is rendered.
     page:shot("map-keys")

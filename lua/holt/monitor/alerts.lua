@@ -65,7 +65,8 @@ local function of_health(add, members)
   end
 end
 
--- The voters may have a majority and no leader yet. A leader may also have a majority that this node does not see.
+-- A quorum remains if this node knows a leader, even one whose voters it cannot reach. It also remains during an election, if most
+-- voters are in reach.
 ---@param status table
 ---@return string
 local function quorum_text(status)
@@ -75,36 +76,47 @@ local function quorum_text(status)
   return ("%s, with %d of %d voters in reach"):format(remains and "A quorum remains" or "No quorum remains", up_count, #voters)
 end
 
--- A client knows the links of the member that serves it, and none while it is not served.
+-- A client has no links to other members. It reports those of the member that serves it, and none while no member does.
 ---@param add function
 ---@param status table
 local function of_links(add, status)
-  local members, is_client = status.members or {}, status.role == "client"
-  if is_client and not status.cluster.via then
+  local members = status.members or {}
+  local peers = status.peers
+  local observer = "this node"
+  if status.role == "client" then
+    peers = {}
+    observer = status.cluster.via
+  end
+  if not observer then
     return
   end
   for _, member in ipairs(members) do
     if not member.linked then
-      local peer = not is_client and lists.find_by(status.peers, "name", member.name)
-      local why = peer and peer.problem and ": " .. peer.problem or ""
-      add("warning", "member_down", "Member %s is down, or cut off from %s%s. %s", member.name or member.id,
-        is_client and status.cluster.via or "this node", why, quorum_text(status))
+      local peer = lists.find_by(peers, "name", member.name) or {}
+      local why = peer.problem and ": " .. peer.problem or ""
+      add("warning", "member_down", "Member %s is down, or cut off from %s%s. %s", member.name or member.id, observer, why,
+        quorum_text(status))
     end
   end
-  for _, peer in ipairs(is_client and {} or status.peers) do
-    if not (peer.up or peer.removed or lists.find_by(members, "name", peer.name)) then
+  for _, peer in ipairs(peers) do
+    local is_down = not peer.up and not peer.removed
+    if is_down and not lists.find_by(members, "name", peer.name) then
       add("warning", "unreachable", "No link with %s: %s", peer.name, peer.problem or "it is away")
     end
   end
 end
 
--- The alert of a failing owner names the key, so it replaces that of the map's handler.
+-- The handlers that can cause an alert. While a key fails at this node, the alert for that key replaces the one for the map's handler.
 ---@param status table
 ---@return holt.HandlerFigures[]
 local function alerting_handlers(status)
-  return lists.filter(status.handlers, function(record)
-    return not (record.kind == "owner" and lists.find_by(status.failing_owners or {}, "map", record.name))
-  end)
+  local fails_here = {} -- by map
+  for _, owned in ipairs(status.failing_owners or {}) do
+    if owned.node == status.name then
+      fails_here[owned.map] = true
+    end
+  end
+  return lists.filter(status.handlers, function(record) return not (record.kind == "owner" and fails_here[record.name]) end)
 end
 
 ---@param add function

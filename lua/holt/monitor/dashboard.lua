@@ -2,6 +2,7 @@
 -- @module holt.monitor.dashboard
 local alerts = require("holt.monitor.alerts")
 local api = require("holt.api")
+local background = require("holt.monitor.background")
 local backlog = require("holt.jobs.counts")
 local contents = require("holt.monitor.pages.contents")
 local core = require("holt.core")
@@ -23,9 +24,11 @@ local tables = require("holt.util.tables")
 local texts = require("holt.monitor.pages.texts")
 local workflows = require("holt.monitor.workflows")
 
-local LISTED_MAX, ROWS_MAX = 100, texts.ROWS
+local LISTED_MAX = 100
+local ROWS_MAX = texts.ROWS
 local QUEUES_MAX, OLD = 20, 60 -- rows of the tables of jobs and of workflows; seconds from which a job counts as old
 local OBJECT_KINDS = { step = true, listener = true } -- The names of these handlers may quote any object.
+local NAMED_AFTER_OBJECT = { job = true, watch = true, owner = true } -- These handlers have the name of their queue or map.
 local LAG_EVERY = 0.5 -- seconds between two questions to the leader
 local COUNTS_EVERY = 1 -- seconds between two questions of a client about workflows
 local OUTBOXES_EVERY = 2 -- seconds between two reads of the outboxes
@@ -127,19 +130,11 @@ local function queues_of(status)
   return { list = list, count = #all }
 end
 
--- A client holds no queues. Its member is asked in the background, so that a dead one delays no answer.
+-- A client holds no queues, so it asks its member for the counts of workflows.
 ---@param node holt.Node
----@param kept table
 ---@return holt.RunCounts[]
-local function asked_workflows(node, kept)
-  if core.now() >= kept.next_counts then
-    kept.next_counts = core.now() + COUNTS_EVERY
-    core.go_quiet(function()
-      local ok, found = pcall(api.run, node, api.by_name.workflows, { stale = true }, { is_shell = true, timeout = COUNTS_EVERY })
-      kept.workflows = ok and found.workflows or {}
-    end)
-  end
-  return kept.workflows
+local function ask_workflows(node)
+  return api.run(node, api.by_name.workflows, { stale = true }, { is_shell = true, timeout = COUNTS_EVERY }).workflows
 end
 
 -- The workflows that need attention come first, then those with open runs.
@@ -169,15 +164,10 @@ end
 ---@param rules holt.Rules
 ---@return table[]
 local function outboxes_of(node, kept, own, rules)
-  if node.cluster_settings.has_cluster and core.now() >= kept.next_outboxes then
-    kept.next_outboxes = math.huge
-    core.go_quiet(function()
-      local ok, found = pcall(outbox_states.list, node)
-      kept.outboxes, kept.next_outboxes = ok and found or {}, core.now() + OUTBOXES_EVERY
-    end)
-  end
-  local by_name, list = {}, json.array()
-  for _, stored in ipairs(kept.outboxes) do
+  local by_name = {}
+  local list = json.array()
+  local stored_outboxes = node.cluster_settings.has_cluster and kept.outboxes:latest() or {}
+  for _, stored in ipairs(stored_outboxes) do
     local held = lists.filter(stored.held, function(workflow) return rules:allow("read", store.names(workflow).jobs) end)
     by_name[stored.name] = tables.merged(stored, { problem = privacy.error_text(rules, stored.problem), held = json.array(held) })
     by_name[stored.name].feeds = nil
@@ -196,7 +186,7 @@ end
 ---@param rules holt.Rules
 ---@return boolean
 local function is_visible(handler, rules)
-  if handler.kind == "job" or handler.kind == "watch" then
+  if NAMED_AFTER_OBJECT[handler.kind] then
     return rules:allow("read", handler.name)
   elseif handler.kind == "workflow" then
     return rules:allow("read", store.names(handler.name).jobs)
@@ -207,7 +197,7 @@ end
 local function state(node, kept, rules, has_actions)
   local status, graph = privacy.status(node, rules), inspect.graph(node)
   local flows, queues = workflows.split(status.queues or {})
-  status.workflows = lists.filter(node.backend.holds_state(node) and flows or asked_workflows(node, kept), function(workflow)
+  status.workflows = lists.filter(node.backend.holds_state(node) and flows or kept.workflows:latest(), function(workflow)
     return rules:allow("read", store.names(workflow.name).jobs)
   end)
   status.peers, status.queues = distinct_peers(status), lists.filter(queues, function(queue) return rules:allow("read", queue.name) end)
@@ -215,14 +205,15 @@ local function state(node, kept, rules, has_actions)
   local hidden_count = #status.handlers - #visible
   local handlers = { list = table.move(visible, 1, ROWS_MAX, 1, json.array()), count = status.handler_count - hidden_count }
   status.handlers = visible
-  status.failing_owners = owners.failing(node, kept, status.owners or {}, rules)
+  status.failing_owners = owners.failing(node, kept.owners, status.owners or {}, rules)
   local nodes, links = topology(status, graph)
   add_lags(node, status, graph, kept)
   return jsonable.value({ name = status.name, boot = status.boot, version = core.version, now = core.now(), stats = status.stats,
     memory = status.memory, cluster = status.cluster, members = status.members, nodes = nodes, links = links,
     alerts = json.array(alerts(node, status, kept.seen, rules)), queues = queues_of(status), journals = status.journals,
     groups = status.groups, workflows = workflows_of(status.workflows), handlers = handlers, has_actions = has_actions,
-    outboxes = outboxes_of(node, kept, status.outboxes or {}, rules) })
+    outboxes = outboxes_of(node, kept, status.outboxes or {}, rules),
+    is_checking = kept.owners.is_outdated or kept.workflows.is_outdated })
 end
 
 --- Objects ------------------------------------------------------------------------------------------------------------
@@ -296,7 +287,13 @@ end
 ---@param has_actions? boolean
 ---@return table<string, function>
 return function(node, has_actions)
-  local kept = { next = 0, seen = {}, next_counts = 0, workflows = {}, next_outboxes = 0, outboxes = {}, next_survey = 0, owners = {} }
+  local kept = {
+    next = 0,
+    seen = {},
+    workflows = background.new(COUNTS_EVERY, function() return ask_workflows(node) end),
+    outboxes = background.new(OUTBOXES_EVERY, function() return outbox_states.list(node) end),
+    owners = owners.poller(node),
+  }
   -- The handler of a page that runs operations with the rights of its visitor. An error becomes a note.
   local function looking(page)
     return function(request, rules)

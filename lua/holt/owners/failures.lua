@@ -17,9 +17,12 @@ local LISTED_MAX = 10 -- Keys in the node's status.
 ---Seconds for which a function must run to count as recovered.
 M.RECOVERY = terms.RECOVERY
 
----@class holt.KeyFailure
+---@class holt.FailingKey
 ---@field key string As text.
+---@field is_string? true The key is a string. This tells `"42"` from `42`, which have the same text.
 ---@field error string
+
+---@class holt.KeyFailure: holt.FailingKey
 ---@field restarted_at? number When the function has started again.
 
 ---@class holt.OwnerFailures
@@ -39,7 +42,11 @@ end
 ---@param key any
 ---@param err any
 function Failures:add(encoded_key, key, err)
-  self.by_key[encoded_key] = { key = records.key_text(key), error = show.utf8(show.cut(errors.text(err), ERROR_BYTES)) }
+  self.by_key[encoded_key] = {
+    key = records.key_text(key),
+    is_string = type(key) == "string" or nil,
+    error = show.utf8(show.cut(errors.text(err), ERROR_BYTES)),
+  }
 end
 
 ---@param encoded_key string
@@ -72,7 +79,7 @@ function Failures:error_of(encoded_key)
 end
 
 ---Keep `list` sorted and short. Sorting all failures would hold the loop.
----@param list { key: string, error: string }[]
+---@param list holt.FailingKey[]
 ---@param failure holt.KeyFailure
 local function insert_if_early(list, failure)
   local place = #list + 1
@@ -80,13 +87,13 @@ local function insert_if_early(list, failure)
     place = place - 1
   end
   if place <= LISTED_MAX then
-    table.insert(list, place, { key = failure.key, error = failure.error })
+    table.insert(list, place, { key = failure.key, is_string = failure.is_string, error = failure.error })
     list[LISTED_MAX + 1] = nil
   end
 end
 
 ---@return integer count
----@return { key: string, error: string }[] first The first few, in the order of their texts.
+---@return holt.FailingKey[] first The first few, in the order of their texts.
 function Failures:summary()
   local now = core.now()
   local count = 0

@@ -275,7 +275,7 @@ end
 ---@field map string
 ---@field keys integer
 ---@field failing? integer
----@field failing_keys? { key: string, error: string }[]
+---@field failing_keys? holt.FailingKey[]
 
 ---@return holt.OwnersStatus
 function Host:status()

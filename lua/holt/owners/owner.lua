@@ -307,6 +307,7 @@ local function fail(self, outcome, problem, pauses)
   if outcome == "raised" then
     M.raise(self, problem, ("owner at %s for %s"):format(record.place, M.describe(self)))
   end
+  records.count_error(record, err) -- The runtime counts only the errors that are raised.
   invoke.log_failure(record, err, ("for key '%s' returned"):format(records.key_text(self.key)))
 end
 

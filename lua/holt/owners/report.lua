@@ -16,7 +16,7 @@ M.REQUEST = true
 ---@field node string
 ---@field keys integer
 ---@field failing integer
----@field failing_keys? { key: string, error: string }[]
+---@field failing_keys? holt.FailingKey[]
 ---@field state? string Of the key that the request names, if the node has it.
 ---@field error? string Of that key.
 

@@ -500,7 +500,7 @@ function Emitter:miss(missed) end
 ---`workflow`, `journal`, `group`, `is_restored` and `delay`.
 ---@field held_timeouts? table[]
 ---With `map:own`: each `map`, and the number of `keys` that this node owns. While some of them fail, `failing` counts those, and
----`failing_keys` has the first ten, each with `key` and `error`.
+---`failing_keys` has the first ten, each with `key` as text, `error`, and `is_string` if the key is a string.
 ---@field owners? table[]
 ---While spans are exported: `endpoint`, `exported`, `queued`, `dropped`, `dropped_by` (by reason) and the latest `problem`.
 ---@field tracing? table

@@ -12,13 +12,18 @@ local tables = require("holt.util.tables")
 local REPORT_TIMEOUT = 2 -- Seconds for which a silent node delays the answer, unless the caller has a timeout.
 
 local PROBLEM = schema.object({ code = schema.text(""), message = schema.bytes("") }, "code", "message")
+local FAILING_KEY = schema.object({
+  key = schema.bytes("As text."),
+  is_string = schema.boolean("The key is a string. A node of 0.9.0 omits this field."),
+  error = schema.bytes(""),
+}, "key", "error")
 local NODE = schema.object({
   node = schema.bytes("Its name. Absent if the node is leaving and has not answered."),
   partitions = schema.integer("Its share."),
   is_leaving = schema.boolean("It is handing its keys over."),
   keys = schema.integer(""),
   failing = schema.integer("The keys whose function has failed, and has not recovered."),
-  failing_keys = schema.list("Up to ten of them.", schema.object({ key = schema.bytes(""), error = schema.bytes("") }, "key", "error")),
+  failing_keys = schema.list("Up to ten of them.", FAILING_KEY),
   problem = PROBLEM,
 }, "partitions")
 
@@ -29,7 +34,7 @@ local NODE = schema.object({
 ---@field is_leaving? true
 ---@field keys? integer
 ---@field failing? integer
----@field failing_keys? { key: string, error: string }[]
+---@field failing_keys? holt.FailingKey[]
 ---@field problem? { code: string, message: string } Why the node has not reported.
 
 ---@param call holt.api.Call

@@ -50,12 +50,17 @@ function alertCard([first, ...others], isOpen) {
   return make("section", { class: first.level }, details, advice, alertLink(first));
 }
 
-/** @param {Alert[]} alerts */
-function showAlerts(alerts) {
+/**
+ * @param {Alert[]} alerts
+ * @param {boolean} isChecking The node still waits for other nodes, whose answers may add alerts.
+ */
+function showAlerts(alerts, isChecking) {
   const sorted = [...alerts].sort((a, b) => severity(b) - severity(a));
   const codes = [...new Set(sorted.map(alert => alert.code))];
   const openCodes = [...$("alerts").querySelectorAll("details[open]")].map(details => details.getAttribute("data-code"));
   show("alerts", ...codes.map(code => alertCard(sorted.filter(alert => alert.code === code), openCodes.includes(code))));
   showBadges(sorted);
-  show("verdict", sorted.length ? marked(sorted[0].level, counted(alertCount(sorted), "alert")) : marked("good", "All is well"));
+  if (sorted.length) show("verdict", marked(sorted[0].level, counted(alertCount(sorted), "alert")));
+  else if (isChecking) show("verdict", marked("dim", "Checking…"));
+  else show("verdict", marked("good", "All is well"));
 }

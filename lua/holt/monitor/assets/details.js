@@ -16,9 +16,9 @@ let openedFrom;
 const stateOf = ({ run, job }) => (run ?? job)?.state;
 
 /**
- * A job that has gone on after an action, and is found neither in its queue nor as a dead letter, has ended.
+ * Shows a job as ended if it was retried or promoted, and is now neither in its queue nor among the dead letters.
  * @param {Details} page
- * @param {Action | undefined} action It has succeeded.
+ * @param {Action | undefined} action The latest action on the job that has succeeded.
  * @returns {Details}
  */
 function afterAction(page, action) {
@@ -98,7 +98,7 @@ class DetailsView {
     if (former || this.action) dispatchEvent(new Event("changed"));
   }
 
-  /** @param {Action} action It has succeeded. If it is one of these details, they report each state from now on. */
+  /** @param {Action} action The latest action on the job that has succeeded. If it is one of these details, they report each state from now on. */
   follow(action) {
     const isOwn = this.link && offered.get(`${this.kind}-actions`)?.some(each => each.object === action.object);
     this.action = undefined;

@@ -65,9 +65,13 @@ function showQueues({ queues: { list, count }, now, boot }) {
     + `Rates and mean times cover ${FLOW_S} s. Idle workers are those at this member and its clients; all else is of the whole cluster.`);
 }
 
-/** @param {Row[]} rows A queue of dead letters stores them as its ready jobs, so the filter calls that state as the rows do. */
+/**
+ * A queue of dead letters stores them as ready jobs. Its rows show them as "dead", so the state filter gets that label too.
+ * @param {Row[]} rows
+ */
 function labelStates(rows) {
-  const holdsLetters = field("job-state").value !== "dead" && rows.length > 0 && rows.every(job => job.died);
+  const areAllDead = rows.length > 0 && rows.every(job => job.died);
+  const holdsLetters = areAllDead && field("job-state").value !== "dead";
   const [all, ready, ...others] = $("job-state").querySelectorAll("option");
   all.label = holdsLetters ? "all" : all.text;
   ready.label = holdsLetters ? "dead" : ready.text;

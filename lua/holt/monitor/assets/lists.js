@@ -1,8 +1,9 @@
 // Lists of runs and jobs, in pages. A list is read on demand, after an action, and when the state of the open run or job changes.
-// That of one workflow or queue is also polled. The search in all of them is not, because it may pass over many runs and jobs.
+// The list of one workflow or queue is also polled. A search across all of them is not, because it may scan many runs and jobs.
 /* global $, RowSelection, dialog, field, get, marked, navigate, openDetails, repeat, show, showActions */
 /* exported ListView, Pager */
-const PAGE_ROWS = 50, PAGE_REQUESTS = 25, LIST_MS = 15000, POLL_MS = 1000;
+const PAGE_ROWS = 50, PAGE_REQUESTS = 25, LIST_MS = 15000;
+const POLL_MS = 1000;
 const UNANSWERED = "The node does not answer. Search again, or use the dashboard of another node.";
 const LIST_FIELDS = ["state", "tenant", "prefix"];
 
@@ -117,7 +118,7 @@ class Pager {
 
   /**
    * @param {string[]} cursors
-   * @param {boolean} isPoll A poll without an answer leaves the rows and their selection.
+   * @param {boolean} isPoll If a poll gets no answer, the rows and their selection stay on the page.
    */
   async load(cursors, isPoll = false) {
     const load = ++this.loads;
@@ -185,7 +186,7 @@ class ListView {
   }
 
   /**
-   * Nothing of the former search stays, so the list has what a count has counted.
+   * Opens a list and clears the fields of the previous search, so that the rows match the count that the user has clicked.
    * @param {string} name
    * @param {string} state
    * @param {string} tenant

@@ -13,6 +13,7 @@
  * @property {number} now
  * @property {number} memory
  * @property {boolean} [has_actions]
+ * @property {boolean} is_checking Other nodes have not answered yet.
  * @property {Figures} stats
  * @property {Figures} [cluster]
  * @property {Figures[]} [members]
@@ -196,7 +197,7 @@ function showState(state) {
   offerView("queues", "queues", state.queues.count + state.outboxes.length > 0);
   offerView("workflows", "workflows", state.workflows.count > 0);
   offerView("handlers", "handlers", state.handlers.count + state.groups.length + state.links.length > 0);
-  showAlerts(state.alerts);
+  showAlerts(state.alerts, state.is_checking);
   showHandlers(state.handlers);
   showWorkflows(state.workflows);
   showQueues(state);

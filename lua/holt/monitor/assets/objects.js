@@ -7,11 +7,12 @@ const objectReaders = { "objects": new Reader("objects"), "own-objects": new Rea
 const contentsReader = new Reader("object");
 const valueReader = new Reader("object");
 
-// What the address names: an object, the text of its search, the key after which a map's page begins, and the key of an opened value.
+// The page's address holds the name of an object, the search text (key), the token of the key after which a map's page begins (after),
+// and the token of the key whose value is open (open).
 let chosen = { name: "", key: "", after: "", open: "" };
 let hasObjects = false;
 
-/** @type {Map<string, string>} For each page of this search that a link has led to, where the page before it begins. */
+/** @type {Map<string, string>} Maps the cursor of each known page of this search to the cursor of the page before it. */
 const previousPages = new Map();
 
 /** @param {Partial<typeof chosen>} changes */
@@ -51,7 +52,7 @@ function showPages({ rows, cursor, searched }) {
   show("row-pages", marked("dim", note), ...links.filter(Boolean));
 }
 
-/** @param {string[]} cells The third is there if the value is cut, and stands for its key in an address. */
+/** @param {string[]} cells The key, the value and, if the value is cut, the key's token for the link that opens the whole value. */
 function entryCells([key, value, open]) {
   return [key, open ? make("div", {}, make("div", { class: "brief" }, value), make("div", {}, objectLink("Show all", { open }))) : value];
 }
@@ -66,7 +67,9 @@ function showContents(page) {
   show("rows-note", counts + (jobs?.is_paused ? "Paused. " : "") + (note ?? ""));
   const head = kind === "emitter" ? ["event", "node", "metadata"] : ["key", "value"];
   table("rows", jobs ? ["place", "item"] : head, kind === "map" ? rows.map(entryCells) : rows);
-  $("rows").hidden = rows.length === 0 && Boolean(cursor || note || chosen.after); // "None." would be a guess.
+  // An empty table says "None.", which is true only if the whole object was searched.
+  const isPartial = Boolean(cursor || note || chosen.after);
+  $("rows").hidden = rows.length === 0 && isPartial;
   showPages(page);
 }
 
@@ -76,7 +79,7 @@ function refreshContents() {
   return Promise.all([contentsReader.read(query, showContents), refreshOwners(chosen.name, chosen.key)]);
 }
 
-// A value can be large, so it is read once.
+// A value can be large, so it is read when it is opened and is not polled.
 function openValue() {
   valueReader.cancel();
   $("of-value").hidden = true;
@@ -113,7 +116,8 @@ function followObject(filter) {
   if (isOther || chosen.open !== before.open) openValue();
   const hasMoved = isOther || chosen.after !== before.after || Boolean(before.open);
   const isTyping = document.activeElement === $("find-row");
-  if (chosen.name && hasMoved && !isTyping) $("object").focus();
+  const takesFocus = hasMoved && !isTyping;
+  if (chosen.name && takesFocus) $("object").focus();
   refreshContents();
 }
 

@@ -49,5 +49,5 @@ function hideOwners() {
   $("of-owners").hidden = true;
 }
 
-/** @type {(name: string, find: string) => Promise<void>} An object without owners shows none. */
+/** @type {(name: string, find: string) => Promise<void>} The section stays hidden for an object without owners. */
 const refreshOwners = (name, find) => ownersReader.read({ name, find }, showOwners);

@@ -28,7 +28,7 @@ local M = {}
 ---@field body table
 ---@field signal? string The one that the run waits for.
 ---@field steps? string[] Those that can be skipped. The body has the one that the error blames.
----@field next? string The link of the job after the action, unless the action removes it or its place is unknown.
+---@field next? string The link of the job after the action. Absent if the action removes the job, or if its new number is unknown.
 ---@field letters? { queue: string, count: integer } The dead letters that it retries together.
 
 ---@type table<string, holt.ActionWords>
@@ -211,7 +211,7 @@ function M.of_run(run)
   return list
 end
 
----Whether the queue `name` finds this very job by this id or number.
+---Whether a lookup of this id or number in the queue `name` returns the given job, and not another one.
 ---@param visit holt.Visit
 ---@param name string
 ---@param address string|integer
@@ -219,15 +219,20 @@ end
 ---@return boolean
 local function leads_to(visit, name, address, job)
   local is_found, found = pcall(visit.ask, api.by_name.job_get, { name = name, job = address, stale = true })
-  return is_found and found.queue == job.queue and found.number == job.number
+  if not is_found then
+    return false
+  end
+  return found.queue == job.queue and found.number == job.number
 end
 
--- A retried job gets its number back, unless an import has given that to another job. Its id may belong to a newer job.
+-- A retried dead letter gets its original number back, unless an import has given that number to another job.
+-- The link prefers the number, because a newer job may have the same id.
 ---@param visit holt.Visit
 ---@param letter table
 ---@return string|nil
 local function link_after_retry(visit, letter)
-  local id, number = texts.id_of(letter), letter.origin_number
+  local id = texts.id_of(letter)
+  local number = letter.origin_number
   if number and leads_to(visit, letter.from, number, letter) then
     return texts.job_link(letter.from, id, number)
   end
@@ -245,7 +250,8 @@ function M.of_job(visit, job)
   end
   local origin = type(job.from) == "string" and job.from or nil
   local object = ("%s '%s' of queue '%s'"):format(origin and "dead letter" or "job", id, origin or job.queue)
-  local address = leads_to(visit, job.queue, id, job) and id or job.number -- The id tells more in the audit log.
+  -- An id is more useful in the audit log than a number, but it may lead to another job of the queue.
+  local address = leads_to(visit, job.queue, id, job) and id or job.number
   local target = { object = object, name = job.queue, fields = { job = address } }
   if origin then
     list[1] = action("retry_job", "job_retry", target)

@@ -1,6 +1,7 @@
 --- The view or list of the dashboard that an alert refers to.
 -- @module holt.monitor.pages.alert_links
 local syntax = require("holt.http.syntax")
+local texts = require("holt.monitor.pages.texts")
 
 -- These alerts are about one queue or workflow. The values are the states that its list selects.
 local JOB_STATES = { no_worker = "ready", failing_jobs = "failing", dead_letters = "dead" }
@@ -19,11 +20,11 @@ local TABLES = {
 ---@param kind string A key of the catalog's alerts.
 ---@param message string
 ---@param subject any The first value in the message.
----@param key any The second.
+---@param key any The second value in the message. For a failing owner it is the key.
 ---@return string|nil fragment Nil if no view tells more than the overview.
 return function(kind, message, subject, key)
   if kind == "failing_owner" then
-    return ("objects?name=%s&key=%s"):format(syntax.escape(subject), syntax.escape(key))
+    return ("objects?name=%s&key=%s"):format(syntax.escape(subject), syntax.escape(texts.search_for(key)))
   elseif RUN_STATES[kind] and message:find("^Workflow ") then
     return ("workflows?name=%s&state=%s"):format(syntax.escape(subject), RUN_STATES[kind])
   elseif JOB_STATES[kind] then

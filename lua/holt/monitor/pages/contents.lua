@@ -10,10 +10,10 @@ local schema = require("holt.api.schema")
 local show = require("holt.util.show")
 local texts = require("holt.monitor.pages.texts")
 
-local SEARCHED_MAX = 10000 -- entries that one request reads
-local VALUE_MAX = 256 * 1024 -- encoded bytes of a value that is shown whole; the node does nothing else while it makes the text
+local SEARCHED_MAX = 10000 -- The most entries that one request reads.
+local VALUE_MAX = 256 * 1024 -- The most encoded bytes of a value that is shown whole. Formatting it blocks the event loop.
 local VALUE_WIDTH = 60 -- columns
-local TOKEN_BYTES = 500 -- of a key in an address
+local TOKEN_BYTES = 500 -- The most bytes of an encoded key that the page's address holds.
 local STALE = { stale = true }
 
 ---A string stands in quotes, so that `42` and `"42"` differ, and spaces at its ends show.
@@ -23,7 +23,7 @@ local function text_of(value)
   return texts.cut(show.text(value), texts.CELL)
 end
 
----A string contains the word as it is stored, or as it is shown with quotes and escapes.
+---Whether a value matches a search. A string matches both as it is stored and as it is shown, with quotes and escapes.
 ---@param value any
 ---@param word string
 ---@return boolean
@@ -39,7 +39,8 @@ end
 
 --- Maps ---------------------------------------------------------------------------------------------------------------
 
----A key as it stands in an address. A long one would not fit into a request, so its beginning and its digest stand for it.
+---The token that stands for a key in the page's address: the encoded key in hexadecimal. A long key would not fit into a request,
+---so its token has only its first bytes and its digest.
 ---@param map table
 ---@param key any
 ---@return string
@@ -49,7 +50,7 @@ local function token_of(map, key)
   return #bytes > TOKEN_BYTES and beginning .. "-" .. core.sha256_hex(bytes) or beginning
 end
 
----For each entry in the order of the keys.
+---Iterate over the entries of a map in the order of their keys.
 ---@param map table
 ---@param after? string An encoded key, or the beginning of one.
 ---@param limit integer
@@ -58,7 +59,8 @@ local function entries(map, after, limit)
   return must(next_entry, err), nil, nil, view
 end
 
----The encoded key of a token. Of a long key that has been removed it gives the beginning, so that the next page skips no key.
+---The encoded key that a token stands for. If a long key has been removed, the result is its first bytes, so that the next page
+---skips no key.
 ---@param map table
 ---@param token string
 ---@return string
@@ -137,7 +139,8 @@ end
 ---@param word string
 ---@return table
 local function rows_of(handle, word)
-  local rows, searched = json.array(), 0
+  local rows = json.array()
+  local searched = 0
   if handle.kind == "counter" then
     return { rows = { { "value", text_of(handle:get(STALE)) } } }
   end
@@ -145,7 +148,12 @@ local function rows_of(handle, word)
     searched = searched + 1
     if #rows == texts.ROWS or searched > SEARCHED_MAX then
       return { rows = rows, note = ("Of the first %d entries; holt get and holt export show all."):format(searched - 1) }
-    elseif word == "" or contains(handle.kind == "queue" and value or key, word) then
+    end
+    local searched_part = key
+    if handle.kind == "queue" then
+      searched_part = value
+    end
+    if word == "" or contains(searched_part, word) then
       rows[#rows + 1] = { text_of(key), text_of(value) }
     end
   end
@@ -157,7 +165,8 @@ end
 ---@param word string It is searched in the names of events and nodes.
 ---@return table
 local function subscription_rows(emitter, word)
-  local rows, searched = json.array(), 0
+  local rows = json.array()
+  local searched = 0
   for event, node, meta in emitter.subscriptions:pairs(STALE) do
     searched = searched + 1
     if #rows == texts.ROWS or searched > SEARCHED_MAX then
@@ -170,7 +179,7 @@ local function subscription_rows(emitter, word)
   return { rows = rows }
 end
 
--- Only the dashboard offers this operation. It reads what the member has, so it works without a quorum.
+-- Only the dashboard offers this operation. It reads the member's local state, so it works without a quorum.
 local LOOK = api.define("dashboard_object", {
   rights = { name = "read" },
   audit = "never",
@@ -199,7 +208,9 @@ local LOOK = api.define("dashboard_object", {
       page = map_page(handle, word, request.after)
     end
     page.kind = handle.kind
-    page.jobs = handle.kind == "queue" and jsonable.value((core.object_jobs(handle[1]))) or nil
+    if handle.kind == "queue" then
+      page.jobs = jsonable.value((core.object_jobs(handle[1])))
+    end
     return page
   end,
 })

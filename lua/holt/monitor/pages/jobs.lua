@@ -25,7 +25,10 @@ end
 ---@param job table From an answer of the API.
 ---@return string
 local function state_of(job)
-  return job.from and job.state == "ready" and "dead" or job.state
+  if job.from and job.state == "ready" then
+    return "dead"
+  end
+  return job.state
 end
 
 ---@param name string The queue that was asked.

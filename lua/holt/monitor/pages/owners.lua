@@ -16,6 +16,7 @@ local function shown(visit, part)
   local failures = {}
   for i, failure in ipairs(part.failing_keys or {}) do
     failures[i] = shown(visit, failure)
+    failures[i].key = texts.failing_key(failures[i].key, failure.is_string)
   end
   return {
     node = texts.text(part.node), key = texts.text(part.key), error = privacy.error_text(visit.rules, texts.text(part.error)),

@@ -52,8 +52,8 @@ function M.json(value, most)
   return M.text(jsonable.encode(value), most)
 end
 
----The keys of a map that the text of a search field can name: the text itself, and the value that it spells, such as `42`, `"42"`, `true`,
----`{ "hall", 2 }` or a table in JSON.
+---The keys of a map that the text of a search field can name. The first is the value that the text spells, if any, such as `42`, `"42"`,
+---`true`, `{ "hall", 2 }` or a table in JSON. The last is the text itself.
 ---@param word string
 ---@return any[]
 function M.keys_named(word)
@@ -67,7 +67,30 @@ function M.keys_named(word)
   if spelled == nil then
     spelled = json_reader.decode((word:gsub("^{(.*)}$", "[%1]")))
   end
-  return { word, spelled }
+  if spelled == nil then
+    return { word }
+  end
+  return { spelled, word }
+end
+
+---A failing key as the search field takes it: a string stands in quotes.
+---@param key string The key as text.
+---@param is_string? boolean
+---@return string
+function M.failing_key(key, is_string)
+  return is_string and jsonable.encode(key) or key
+end
+
+---The text to search for a failing key. A string keeps its quotes only if it would spell another key without them.
+---A long key is cut in a report, and only a search without quotes finds a key by its beginning.
+---@param shown string A result of `failing_key`.
+---@return string
+function M.search_for(shown)
+  local key = json_reader.decode(shown)
+  if type(key) == "string" and #M.keys_named(key) == 1 then
+    return key
+  end
+  return shown
 end
 
 ---The bytes of the id of a run, job or step in an answer of the API.
