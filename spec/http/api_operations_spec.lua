@@ -260,6 +260,18 @@ for _, place in ipairs { "member", "client" } do
       end
     end)
 
+    it("tells whether a removed entry was absent, also in a repeat and with a fence", function()
+      for i, query in ipairs { "", "?fence=7" } do
+        local path = "/maps/gone/entries/k" .. query
+        ok("PUT", "/maps/gone/entries/k", { value = 1 })
+        for _ = 1, 2 do
+          assert.same({ was_absent = false }, ok("DELETE", path, nil, { ["Idempotency-Key"] = "present" .. i }))
+          assert.same({ was_absent = true }, ok("DELETE", path, nil, { ["Idempotency-Key"] = "absent" .. i }))
+        end
+        assert.same({ was_absent = true }, ok("DELETE", path))
+      end
+    end)
+
     it("keeps the fence of a repeatable write to its own map", function()
       ok("PUT", "/maps/a/entries/k", { value = 1, fence = 900 }, { ["Idempotency-Key"] = "1" })
       ok("PUT", "/maps/b/entries/k", { value = 1, fence = 800 }, { ["Idempotency-Key"] = "2" })
