@@ -69,6 +69,14 @@ local EXAMPLES = {
     end
   end },
   orders = { is_own = true },
+  parcels = { use = function(s)
+    s:stand_in("http://127.0.0.1:8090", function() return 204 end)
+    for i = 1, 2 * SECONDS do
+      local path = ("/scans/P%d/%s"):format(i // 2, i % 2 == 0 and "accepted" or "delivered")
+      s:request(i % 3 == 0 and "north" or "south", path, { method = "POST", timeout = 1 })
+      s:run(0.5)
+    end
+  end },
   readmodel = BRIEF,
   shop = { use = calls("if order then order('customer ' .. ..., 'pear') end") },
   transport = BRIEF,
