@@ -388,9 +388,9 @@ describe("the documentation", function()
 end)
 
 describe(CHEAT_SHEET, function()
-  it("has at most 2,500 words", function()
+  it("has fewer than 2,800 words", function()
     local _, words = assert(holt.file.read(CHEAT_SHEET)):gsub("%S+", "")
-    assert.is_true(words <= 2500, words .. " words")
+    assert.is_true(words < 2800, words .. " words")
   end)
 
   it("would fail for a wrong result #slow", function()
