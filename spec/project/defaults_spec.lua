@@ -191,7 +191,7 @@ describe("docs/reference", function()
     local count = 0
     for option, value in read("docs/reference/languages.md"):gmatch("`(%l+)`%s%(default%s(%d+)%)") do
       local module = ({ timeout = "_members.py", count = "_workflow.py" })[option] or "_queue.py"
-      assert.equal(captured("examples/languages/python/holt/" .. module, " " .. option .. ": %l+ = (%d+)"), number(value), option)
+      assert.equal(captured("examples/languages/python/holt/" .. module, " " .. option .. ": %a+ = (%d+)"), number(value), option)
       local place = IN_NODE[option] or { "examples/languages/node/holt.mjs", "[{,] " .. option .. " = (%d+)" }
       assert.equal(captured(place[1], place[2]), number(value), option)
       count = count + 1
