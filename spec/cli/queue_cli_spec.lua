@@ -39,6 +39,16 @@ describe("holt queue", function()
     assert.matches("paused   for %d", (select(2, queue("counts", "mail", at))))
   end)
 
+  it("removes a backoff, and remembers the id of a put for as long as it says", function()
+    local at = "--control=" .. node.control
+    assert.equal(0, (queue("options", "mail", "--backoff-min", "5", at)))
+    assert.equal(0, (queue("options", "mail", "--backoff-min", "none", "--backoff-max", "none", at)))
+    assert.same({ attempts = 1 }, node:eval("mail:options()"))
+    assert.equal(0, (queue("put", "notes", "hello", "--id", "a", "--remember", "600", at)))
+    node:eval("assert(node:queue('notes'):reserve():ack())")
+    assert.near(600, node:eval("node:queue('notes'):remembers('a')"), 300)
+  end)
+
   it("lists the jobs of one tenant in pages", function()
     local at = "--control=" .. node.control
     node:eval("for i = 1, 2 do assert(mail:put(i, { id = 'a' .. i, tenant = 'acme' })) end return true")

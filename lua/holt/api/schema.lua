@@ -337,12 +337,17 @@ function prepare_check(schema, is_lenient)
   if type(kinds) ~= "table" then
     return check_as(schema, kinds, is_lenient)
   end
-  local first, second = check_as(schema, kinds[1], is_lenient), check_as(schema, kinds[2], is_lenient)
+  local checks = {}
+  for i, kind in ipairs(kinds) do
+    checks[i] = check_as(schema, kind, is_lenient)
+  end
   return function(value)
-    if has_type(value, kinds[2]) then
-      return second(value)
+    for i = 2, #kinds do
+      if has_type(value, kinds[i]) then
+        return checks[i](value)
+      end
     end
-    return first(value)
+    return checks[1](value)
   end
 end
 

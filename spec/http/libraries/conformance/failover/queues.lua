@@ -60,7 +60,10 @@ specs["promotes, cancels and retries jobs by their ids, and never by their numbe
   assert.same({ true, false }, found.promote)
   assert.same({ true, false, false }, found.cancel)
   assert.same({ 1, 0, "invalid", 3 }, found.retry)
-  assert.same({ receipt(UUID, false) }, found.forgotten)
+end
+
+specs["takes the id of a finished job again only if its put had `remember` at 0"] = function(run)
+  assert.same({ receipt("1", false), receipt("2", true) }, run.report.inspect_and_steer.forgotten)
 end
 
 specs["pauses and configures a queue before its first job, and a restart keeps the change"] = function(run)

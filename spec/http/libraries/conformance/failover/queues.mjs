@@ -17,7 +17,7 @@ async function inTurn(items, call) {
 /** The first job has its options, though the worker that declares them has only begun. */
 async function workOff() {
   const [mail, outbox] = [queue(worker, "mail", OPTIONS), queue(producer, "mail", OPTIONS)];
-  for (const order of [7, 3, 1, 2]) await outbox.put(order, { id: order });
+  for (const order of [7, 3, 1, 2]) await outbox.put(order, { id: order, remember: order === 1 ? 0 : undefined });
   await outbox.putMany([0, 1, 2, 3].map((i) => ({ body: "bad", id: `bad${i}` })));
   const running = mail.work((job) => (job.body === "bad" ? job.fail("declined") : `invoice of ${job.body}`));
   const results = await inTurn([1, 2n, "bad0", "bad1", "bad2", "bad3"], (id) => outbox.result(id, { wait: WAIT }));
@@ -44,7 +44,7 @@ async function putMany() {
 async function inspectAndSteer() {
   const [seen, steered] = [queue(viewer, "mail"), queue(operator, "mail")];
   await steered.put("later", { id: 17, key: 18, tenant: 19n, at: LATER, expires_at: new Date(LATER.getTime() + 86400e3) });
-  await steered.put("soon", { id: UUID, delay: 3600, expires: 86400, remember: 0 });
+  await steered.put("soon", { id: UUID, delay: 3600, expires: 86400 });
   const first = await attempt(seen.page({ state: "dead", limit: 3 }));
   return {
     job: await attempt(seen.get(17)),
@@ -55,7 +55,7 @@ async function inspectAndSteer() {
     queues: (await viewer.queues()).map((each) => each.name).filter((name) => name.startsWith(`${PREFIX}.`)),
     promote: await inTurn([UUID, UUID], (id) => steered.promote(id)),
     cancel: await inTurn([UUID, UUID, 8], (id) => steered.cancel(id)),
-    forgotten: await attempt(steered.putMany([{ body: "again", id: UUID }])),
+    forgotten: await attempt(steered.putMany([{ body: "again", id: 1 }, { body: "again", id: 2 }])),
     retry: [...await inTurn(["bad0", "bad0", undefined], (id) => steered.retry(id)), await attempt(steered.retryAll())],
     denied: [await attempt(seen.cancel(17)), await attempt(seen.pause()), await attempt(queue(producer, "mail").counts())],
   };
@@ -69,7 +69,7 @@ async function changeSettings() {
   const paused = await attempt(fresh.counts());
   await fresh.resume();
   await fresh.resume({ tenant: 19 });
-  await queue(operator, "configured").configure({ keep: 5 });
+  await queue(operator, "configured").configure({ keep: 5, backoff: false });
   return {
     restarted: await attempt(queue(connect("operator"), "mail", OPTIONS).options()),
     configured: await attempt(queue(viewer, "configured").options()),

@@ -21,7 +21,7 @@ async def work_off():
     """The first job has its options, though the worker that declares them has only begun."""
     mail, outbox = queue(worker, "mail", **OPTIONS), queue(producer, "mail", **OPTIONS)
     for order in (7, 3, 1, 2):
-        await settled(outbox.put(order, id=order))
+        await settled(outbox.put(order, id=order, remember=timedelta(0) if order == 1 else None))
     await settled(outbox.put_many({"body": "bad", "id": f"bad{i}"} for i in range(4)))
     running = mail.work(handle, drain=timedelta(seconds=5), timeout=timedelta(minutes=10), visibility=timedelta(minutes=10))
     results = [await attempt(outbox.result, id, wait=timedelta(seconds=WAIT)) for id in (1, 2, "bad0", "bad1", "bad2", "bad3")]
@@ -46,7 +46,7 @@ async def put_many():
 async def inspect_and_steer():
     seen, steered = queue(viewer, "mail"), queue(operator, "mail")
     await settled(steered.put("later", id=17, key=18, tenant=19, at=LATER, expires_at=LATER + timedelta(days=1)))
-    await settled(steered.put("soon", id=UUID(int=23), delay=timedelta(hours=1), expires=timedelta(days=1), remember=timedelta(0)))
+    await settled(steered.put("soon", id=UUID(int=23), delay=timedelta(hours=1), expires=timedelta(days=1)))
     first = await attempt(seen.page, state="dead", limit=3)
     return {
         "job": await attempt(seen.get, 17),
@@ -57,7 +57,7 @@ async def inspect_and_steer():
         "queues": [each["name"] for each in await attempt(viewer.queues) if each["name"].startswith(PREFIX + ".")],
         "promote": [await attempt(steered.promote, UUID(int=23)), await attempt(steered.promote, UUID(int=23))],
         "cancel": [await attempt(steered.cancel, id) for id in (UUID(int=23), UUID(int=23), 8)],
-        "forgotten": await attempt(steered.put_many, [{"body": "again", "id": UUID(int=23)}]),
+        "forgotten": await attempt(steered.put_many, [{"body": "again", "id": 1}, {"body": "again", "id": 2}]),
         "retry": [await attempt(steered.retry, id) for id in ("bad0", "bad0", None)] + [await attempt(steered.retry_all)],
         "denied": [await attempt(seen.cancel, 17), await attempt(seen.pause), await attempt(queue(producer, "mail").counts)],
     }
@@ -71,7 +71,7 @@ async def change_settings():
     paused = await attempt(fresh.counts)
     await settled(fresh.resume())
     await settled(fresh.resume(tenant=19))
-    await settled(queue(operator, "configured").configure(keep=5))
+    await settled(queue(operator, "configured").configure(keep=5, backoff=False))
     return {
         "restarted": await attempt(queue(connect("operator"), "mail", **OPTIONS).options),
         "configured": await attempt(queue(viewer, "configured").options),
