@@ -57,7 +57,7 @@ local IN_NODE = {
 local LIMITS = {
   { "an input, a result or the value of a signal", "workflow/store/init", "M.VALUE_MAX" },
   { "steps of a run", "workflow/store/init", "M.RECORDS_MAX" },
-  { "signals in the inbox of a run", "workflow/store/inbox", "INBOX_MAX" },
+  { "signals in the inbox of a run", "workflow/store/layout", "M.INBOX_MAX" },
   { "name of a group; pattern of its handler", "node/pubsub", "GROUP_MAX" },
   { "key of an entry", "journal/reader", "KEY_MAX" },
   { "name of a journal handler's group", "journal/group", "GROUP_MAX" },

@@ -15,7 +15,9 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
-local INBOX_MAX, INBOX_BYTES, SIGNAL_IDS_MAX = layout.INBOX_MAX, layout.INBOX_BYTES, layout.SIGNAL_IDS_MAX
+local INBOX_MAX = layout.INBOX_MAX
+local INBOX_BYTES = layout.INBOX_BYTES
+local SIGNAL_IDS_MAX = layout.SIGNAL_IDS_MAX
 -- Such a signal stays if it was too late for its wait, so there is a second limit.
 local OVERDRAFT_MAX, OVERDRAFT_BYTES = INBOX_MAX + 100, INBOX_BYTES + 2 * store.VALUE_MAX
 local FULL = "run '%s' of workflow '%s' has a full inbox (%d signals or %d KiB); send the signal again when the run has taken some"

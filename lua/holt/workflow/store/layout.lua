@@ -17,7 +17,9 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
-M.INBOX_MAX, M.INBOX_BYTES, M.SIGNAL_IDS_MAX = 1000, 256 << 10, 100
+M.INBOX_MAX = 1000 -- signals
+M.INBOX_BYTES = 256 << 10
+M.SIGNAL_IDS_MAX = 100 -- A run remembers the ids of this many signals.
 
 local INLINE_MAX = 1024 -- bytes of input and inbox in a head
 local SIGNAL_BYTES = 30 -- beside its name and value
