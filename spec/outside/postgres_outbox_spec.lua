@@ -371,6 +371,10 @@ describe("the outbox", function()
     end)
 
     it("stops, also through a restart, and leaves the table as it is for the right data directory", function()
+      n1:eval([[require("holt.outbox.state").change(node, "main", function(state)
+        state.may_resume = true -- Release 0.9 stores this, with and without --again.
+        return true
+      end)]])
       n1:stop()
       n1:restart()
       n1:wait_output("the table has 5 row.*data directory is wrong.* 2 waiting, failed or blocked row")

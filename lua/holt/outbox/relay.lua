@@ -154,7 +154,7 @@ function Relay:resume()
   local found = must(self.db:query(sql.NUMBER, -1, 0, clock.now(self.node), nil, false))[1]
   local position = math.min(self.state.position, found.last)
   local read ---@type holt.outbox.Read|nil
-  if states.is_new(self.state) and self.state.may_resume ~= "again" then
+  if states.is_new(self.state) and self.state.may_resume == "after" then
     position = found.last
     read = self:last_answer() -- Otherwise that answer would look like the sign of a restore.
   end
@@ -529,7 +529,9 @@ function M.run(outbox, lock)
   if stored and stored.at > (outbox._read or NO_READ).at then
     outbox._read = stored
   end
-  if self.state.may_resume then
+  -- A member of release 0.9 drops the flag --again, so its `true` does not tell what the operator wants of a new outbox.
+  local is_ambiguous = self.state.may_resume == true and states.is_new(self.state)
+  if self.state.may_resume and not is_ambiguous then
     self:resume()
   end
   self.started = lists.joined(self.state.started or {}, {})

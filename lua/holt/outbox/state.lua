@@ -38,7 +38,7 @@ local NOT_NEW = "--again is only for an outbox that has stopped in a new cluster
 ---@field feeds string[] The workflows that have a mark of this outbox.
 ---@field problem? string Why the relay does not go on.
 ---@field is_stopped? boolean The problem needs `resume`.
----@field may_resume? true|"again"
+---@field may_resume? true|"after"|"again" The words are for a new outbox.
 ---@field is_new? boolean No relay has made sure yet that the table lacks the rows of a former cluster.
 ---@field former_asides? integer Of a new outbox that has stopped: the rows that the former cluster has set aside.
 ---@field resumed_at? number The rows that were written before this time may have been relayed under lost numbers.
@@ -231,8 +231,12 @@ function M.resume(node, name, again)
       t:abort(errors.new("invalid", NOT_NEW:format(name)))
       return false
     end
-    state.may_resume = again and "again" or true
-    if M.is_new(state) and not again then
+    if not M.is_new(state) then
+      state.may_resume = true
+    elseif again then
+      state.may_resume = "again"
+    else
+      state.may_resume = "after"
       given_up = state.former_asides
     end
     return was_stopped
