@@ -301,6 +301,12 @@ describe("the HTTP API", function()
       assert.same({ true, false, { n = 3 } }, { page.has_more, rest.has_more, rest.entries[1].payload })
       assert.same(hashes, { page.entries[1].hash, page.entries[2].hash, rest.entries[1].hash })
       refused(404, "has not opened a journal", "a", "GET", "/journals/none/entries")
+      local entry = { type = "Refunded", payload = 1, entry_id = "r1", holders = 2 }
+      local first = ok("a", "POST", "/journals/audit/entries", entry)
+      assert.is_true(first.is_new)
+      assert.same({ hash = first.hash, is_new = false }, ok("b", "POST", "/journals/audit/entries", entry))
+      entry.key = "o1"
+      refused(400, "only one of them", "a", "POST", "/journals/audit/entries", entry)
     end)
 
     it("reads a journal on both sides of an entry that it cannot decode, and tells its position", function()

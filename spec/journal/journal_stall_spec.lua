@@ -40,7 +40,7 @@ describe("at an entry that cannot be read yet", function()
           if record.stall then return { journal.stall_count, journal.stall_backlog, record.backlog } end
         end]])
       assert.same({ 1, 2, 2 }, shown)
-      assert(s:eval("n1", "sales:skip(sales:stats().stalls[1].position)"))
+      assert.same({ true, 1 }, s:eval("n1", "{ sales:skip(sales:stats().stalls[1].position) }"))
       s:run(1)
       assert.same({ 1, 3 }, s:eval("n1", "got"))
       assert.is_nil(s:eval("n1", "sales:stats().stalls"))

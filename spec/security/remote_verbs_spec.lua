@@ -90,6 +90,31 @@ describe("remote verbs", function()
     assert_fails("[not_found]", as("ops", "status", "shpo"))
   end)
 
+  it("skip the entry at which a client's handler fails, for an operator only #slow", function()
+    local till = start("till", office, { listen = false, flags = { "--admin=ops", "--client" }, env = { HOLT_AUDIT = "on" },
+      rules = { "--allow=serve _holt.admin.*", "--allow=use default", "--allow=append scans", "--allow=produce rejected" },
+      script = PLAIN .. [[
+        log = assert(node:journal("scans", { codec = "json", fetch = false }))
+        log.events:on("error", function(err) at = err.entry and err.entry.position end)
+        log:on("Scan", function() error("no such parcel") end, { cursor = "c", dead = node:queue("rejected") })
+        assert(log:emit("Scan", 17))]] })
+    test.expect_error("no such parcel")
+    till:wait_for("at")
+    local at = tostring(till:eval("at"))
+    local function skip(name, journal, position)
+      return holt("journal", "skip", journal, position, "--node=till", "--connect", office:address(), "--keys", keys(name), "--timeout=30")
+    end
+    issue("guest")
+    assert_fails("--admin", skip("guest", "scans", at))
+    assert_fails("has not opened a journal", skip("ops", "scan", at))
+    assert_fails("there is no position", skip("ops", "scans", "999"))
+    assert.equal(2, (skip("ops", "scans", "1.5")))
+    assert.equal(0, (skip("ops", "scans", at)))
+    assert.equal(17, office:eval("node:queue('rejected'):pop({ wait = 30 }).payload"))
+    till:wait_output('operation=journal_skip outcome=done actor="certificate ops".* object=scans item=' .. at .. " count=1")
+    assert_fails("nothing to skip", holt("journal", "skip", "scans", at, "--control", till.control))
+  end)
+
   it("lift a hold, for an operator only #slow", function()
     office = start("held", nil, { script = MEMBER, flags = { "--admin=ops" } })
     office:eval("assert(node:ready(60))")

@@ -64,7 +64,7 @@ local function store(log, name, bytes, id, deadline)
       return hash, true
     elseif not err then
       return fail_late()
-    end
+    end -- That write has failed, so one of its waiters tries its own.
   end
   local hash, err = find(log, name, id)
   if hash or err then
@@ -73,8 +73,13 @@ local function store(log, name, bytes, id, deadline)
   local waiters = wait_queue.new()
   local waiter <close> = waiters:push()
   writes[key] = waiters
-  core.go_quiet(function()
-    local written, failure = core.journal_emit(log[1], name, bytes, nil, nil, id)
+  core.go_uncounted(function()
+    local written, failure
+    if waiter.queue then
+      written, failure = core.journal_emit(log[1], name, bytes, nil, nil, id)
+    else -- The caller was canceled already, or is where no task may wait.
+      failure = errors.new("canceled", "emit: nothing was written")
+    end
     writes[key] = nil
     waiters:wake_all(written, failure)
   end)

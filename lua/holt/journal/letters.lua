@@ -71,7 +71,7 @@ function M.new(handler, position, err, entry)
     time = source.time,
     error = show.cut(show.utf8(err.message), ERROR_MAX),
   }
-  if not encode(handler.dead, letter) then -- A key may have any bytes, and JSON takes only text.
+  if not encode(handler.dead, letter) then -- A key may have any bytes, which a codec may refuse.
     letter.key = nil
   end
   if entry then
