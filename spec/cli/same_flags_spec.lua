@@ -35,6 +35,8 @@ describe("the flags of verbs", function()
     for _, word in ipairs(require("holt.cli.journal").verbs) do
       expected["journal " .. word] = true
     end
+    expected["journal release"] = nil -- These two ask a running node.
+    expected["journal skip"] = nil
     assert.same(expected, verbs_with("data"))
   end)
 end)

@@ -124,8 +124,9 @@ describe("the runs on the dashboard", function()
     m:eval([[
       booking:pause { tenant = "acme" }
       for i = 1, 105 do assert(booking:start("acme" .. i, {}, { tenant = "acme" })) end]])
-    page:eval("document.querySelector('#run-tenant').value = 'acme'")
     click(page, "[data-workflow=booking]")
+    page:eval("document.querySelector('#run-tenant').value = 'acme'")
+    click(page, "#find-run button")
     page:wait_text("#run-list", "tenant\nacme1\t")
     click(page, "#more-runs")
     page:wait_text("#run-list", "tenant\nacme%d+1\t")
