@@ -112,18 +112,6 @@ for language, driver in pairs(DRIVERS) do
       assert.equal(0, (worker:stop()))
     end)
 
-    it("leaves a run stuck whose job has a result that cannot be sent, and undoes nothing", function()
-      nodes.n1:eval([[
-        refunds = 0
-        assert(node:workflow("shipping", function(w)
-          w:undo("refund", function() refunds = refunds + 1 end)
-          return w:job("ship", node:queue("parcels"), { odd = true })
-        end):start("r"))]])
-      start("work", "parcels"):wait_output("job shipping/r/ship is done, but the result was not kept")
-      nodes.n1:wait_for("node:workflow('shipping'):get('r').state == 'stuck'")
-      assert.same({ 0, 0 }, { nodes.n1:eval("refunds, left('parcels')") })
-    end)
-
     it("puts jobs that come together in few requests, and refuses only the faulty ones", function()
       local jobs, before = {}, nodes.n1:eval("node:map('holt.requests', { key_codec = 'raw', codec = 'raw' }):size()")
       for n = 1, 1200 do
@@ -175,6 +163,18 @@ for language, driver in pairs(DRIVERS) do
       assert.same(wanted, answers)
       answers = call("workflow", "order", { { "get", { id }, {} }, { "runs", holt.json.array(), { state = "done", count = 5 } } })
       assert.same({ "review", id }, { answers[1].value.steps[1].name, answers[2].value[1].id })
+    end)
+
+    it("leaves a run stuck whose job has a result that cannot be sent, and undoes nothing", function()
+      nodes.n1:eval([[
+        refunds = 0
+        assert(node:workflow("shipping", function(w)
+          w:undo("refund", function() refunds = refunds + 1 end)
+          return w:job("ship", node:queue("parcels"), { odd = true })
+        end):start("r"))]])
+      start("work", "parcels"):wait_output("job shipping/r/ship is done, but the result was not kept")
+      nodes.n1:wait_for("node:workflow('shipping'):get('r').state == 'stuck'")
+      assert.same({ 0, 0 }, { nodes.n1:eval("refunds, left('parcels')") })
     end)
 
     it("gives two runs with one key_seed the same keys", function()
