@@ -2,8 +2,6 @@
 -- @module holt.journal.letters
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
-local errors = require("holt.errors")
-local invoke = require("holt.script.invoke")
 local reader = require("holt.journal.reader")
 local show = require("holt.util.show")
 
@@ -82,30 +80,19 @@ function M.new(handler, position, err, entry)
   return letter, core.to_hex(core.digest("sha256", cause))
 end
 
----@param dead any
----@param letter table
----@param id string
----@return any result Nil after a failure. A repeat is none.
----@return any err
-local function send(dead, letter, id)
-  if dead.kind == "queue" then
-    return dead:put(letter, { id = id })
-  end
-  return dead:emit(MESSAGE, letter, { id = id })
-end
-
 ---Try once to store a letter. It loses a payload that does not fit.
----@param dead holt.Queue|holt.Log
+---@param dead any
 ---@param letter table
 ---@param id string
 ---@return holt.Error|nil refusal
 function M.store(dead, letter, id)
-  local ok, result, err = pcall(send, dead, letter, id)
-  if not ok and errors.is(result) and result.code == "canceled" then
-    error(result, 0)
-  elseif not ok then
-    return invoke.as_error({ value = result })
-  elseif result ~= nil then
+  local result, err
+  if dead.kind == "queue" then
+    result, err = dead:put(letter, { id = id })
+  else
+    result, err = dead:emit(MESSAGE, letter, { id = id })
+  end
+  if result ~= nil then -- A put gives false for a letter that the queue has had.
     return nil
   elseif UNFIT[err.code] and letter.payload ~= nil then
     letter.payload = nil

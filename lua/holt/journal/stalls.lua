@@ -145,9 +145,7 @@ end
 local function stall_of(handler)
   local refused = handler.refused_letter
   if refused then
-    local text = "%s has given up position %d, and cannot store its dead letter in '%s' (%s); later entries wait until it can"
-    local message = text:format(name_of(handler), refused.position, handler.dead.name, refused.err.message)
-    return describe(handler.log, refused.position, "stuck_handler", show.utf8(message))
+    return describe(handler.log, refused.position, "stuck_handler", refused.message)
   end
   local cause = handler.failure and ("keeps failing (%s)"):format(handler.failure.message) or "has not returned"
   local text = "%s has been at position %d for over %d s and %s; later entries wait: mend the cause, or reload the script"
@@ -242,11 +240,12 @@ end
 ---@param position integer
 ---@param err holt.Error
 function M.refuse_letter(handler, position, err)
-  local is_new = not handler.refused_letter
-  handler.refused_letter = { position = position, err = err }
-  if is_new then
-    core.log("warn", ("%s: journal '%s': %s"):format(handler.log.node.name, handler.log.name, stall_of(handler).message))
+  local text = "%s has given up position %d, and cannot store its dead letter in '%s' (%s); later entries wait until it can"
+  local message = show.utf8(text:format(name_of(handler), position, handler.dead.name, err.message))
+  if not handler.refused_letter then
+    core.log("warn", ("%s: journal '%s': %s"):format(handler.log.node.name, handler.log.name, message))
   end
+  handler.refused_letter = { position = position, message = message }
 end
 
 ---@param log table

@@ -132,12 +132,12 @@ local JournalEvents = {}
 function JournalEvents:on(name, f) end
 
 ---Write an entry. Returns its hash when it is on the disk. After an error with `err.hash` the entry is on this disk, but too few other
----replicas have it. With `err.may_have_run` and no `err.hash`, its outcome is unknown.
+---replicas have it. With `err.may_have_run` and no `err.hash`, its outcome is unknown. A repeated `id` gives the first hash and `true`.
 ---@param name string The name of the message.
 ---@param message any
 ---@param options? holt.EmitOptions
 ---@return string|nil hash
----@return holt.Error|true|nil err schema, codec, too_large, disk_full, locked, io, timeout, closed. Beside a hash, `true`: a repeated `id`.
+---@return holt.Error|true|nil err schema, codec, too_large, disk_full, locked, io, timeout, closed
 function Log:emit(name, message, options) end
 
 ---Run `f(message, entry)` for each entry with this message, one after the other; with `cursor` or `group` from where it stopped.
