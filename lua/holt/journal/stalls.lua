@@ -186,11 +186,10 @@ end
 ---@param handler table
 ---@return holt.JournalStall|nil
 function M.of(handler)
-  if handler.refused_letter then
+  local is_stuck = handler.entry and handler.is_stalled
+  if is_stuck or handler.refused_letter then
     return stall_of(handler)
-  elseif handler.entry then
-    return handler.is_stalled and stall_of(handler) or nil
-  elseif handler.is_off then
+  elseif handler.entry or handler.is_off then
     return nil
   elseif handler.member then
     return wait_of(handler.log, ("group '%s'"):format(handler.member.id))
