@@ -85,6 +85,15 @@ describe("a journal's replica of the previous release", function()
     assert.same({ 7 }, start(OLD, "again"):eval("return numbers('order-7')"))
   end)
 
+  releases.previous("is backed up without a flag if it is a member in memory", function(OLD, NEW)
+    local member = SCRIPT:gsub("node {}", "node { cluster = { members = 1 } }")
+    local old = nodes.start({ name = "old", program = OLD, script = member })
+    old:eval("assert(node:ready(20))")
+    local result = assert(require("holt").process.run({ NEW, "backup", nodes.folder() .. "/backup", "--control", old.control }))
+    assert.is_true(result.ok, result.stderr)
+    assert.matches("which are in memory", result.stderr)
+  end)
+
   releases.previous("is the centre of a gateway that only sends, and confirms what the gateway drops", function(OLD)
     local WATCH = "refused = 0 log.events:on('refused', function() refused = refused + 1 end)"
     local centre = start(OLD, "centre")

@@ -196,7 +196,7 @@ describe("a backup with journals", function()
     node:stop()
     must(holt("restore", path("objects"), path("without")))
     assert.is_nil((files.stat(path("without/journal"))))
-    must(holt("restore", path("all"), path("again")))
+    assert.matches("dials the peers that n1 has dialled", (select(2, must(holt("restore", path("all"), path("again"))))))
     assert.same(range(5), start("n1", "again", ALONE):eval("return numbers()"))
   end)
 

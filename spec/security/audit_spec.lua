@@ -182,6 +182,13 @@ describe("the audit log", function()
       "export done mail" }, told)
   end)
 
+  it("has no failed line for the backup of a member whose journals are in memory", function()
+    start()
+    node:eval("assert(node:journal('sales'))")
+    assert.equal(0, (run("backup", test.folder() .. "/backup", "--node=m")))
+    assert.same({ "started", "done" }, lists.map(lines("changes"), function(line) return line.outcome end))
+  end)
+
   it("counts no run for a second cancel of a run that is still open", function()
     start()
     node:eval("assert(node:workflow('idle'):start('r'))")

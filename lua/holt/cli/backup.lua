@@ -79,20 +79,19 @@ local function write_archive(carrier, file, path, copies, is_unasked)
   return #head.behind == 0 and 0 or 1
 end
 
--- Without a flag the backup has whatever the node has on its disk.
-local function back_up_all(carrier, file, path)
-  local is_answered, answer = pcall(carrier.ask, carrier, "copy_all", {})
-  if is_answered and answer.journals then
-    return write_archive(carrier, file, path, answer, true)
-  elseif is_answered then
-    return write_objects(carrier, file, path, answer.objects, WHOLE)
-  elseif answer.code == "unsupported" or answer.code == "not_found" then
-    local copy = carrier:ask("copy", {}) -- A node that is no member refuses this, and says where to ask.
-    if copy.has_journals and answer.code == "unsupported" then
-      return write_objects(carrier, file, path, copy, PART .. ", which are in memory")
-    end
+-- Without a flag the backup has the journals if they are on a disk. Otherwise the node answers as it does to `copy`.
+local function back_up_unasked(carrier, file, path)
+  local is_answered, answer = pcall(carrier.ask, carrier, "copy_all", { is_unasked = true })
+  if not is_answered and answer.code == "unsupported" then -- A node of 0.9.0 refuses if its journals are in memory.
+    answer = carrier:ask("copy", {})
+  elseif not is_answered then
+    error(answer, 0)
   end
-  error(answer, 0)
+  if answer.journals then
+    return write_archive(carrier, file, path, answer, true)
+  end
+  local contents = answer.has_journals and PART .. ", which are in memory" or WHOLE
+  return write_objects(carrier, file, path, answer.objects or answer, contents)
 end
 
 local function back_up(carrier, path, values)
@@ -100,18 +99,20 @@ local function back_up(carrier, path, values)
   if values.no_journals then
     local copy = carrier:ask("copy", {})
     return write_objects(carrier, file, path, copy, copy.has_journals and PART or WHOLE)
-  elseif values.accept_lost then
-    accept_lost(carrier)
-  elseif not values.journals then
-    local is_done, result = pcall(back_up_all, carrier, file, path) ---@type boolean, any
-    if is_done then
-      return result
-    elseif STORE_ERRORS[result.code] then
-      result.message = ("%s; %s"):format(result.message, WITHOUT)
-    end
-    error(result, 0)
   end
-  return write_archive(carrier, file, path, carrier:ask("copy_all", {}))
+  if values.accept_lost then
+    accept_lost(carrier)
+  end
+  if values.journals or values.accept_lost then
+    return write_archive(carrier, file, path, carrier:ask("copy_all", {}))
+  end
+  local is_done, result = pcall(back_up_unasked, carrier, file, path) ---@type boolean, any
+  if is_done then
+    return result
+  elseif STORE_ERRORS[result.code] then
+    result.message = ("%s; %s"):format(result.message, WITHOUT)
+  end
+  error(result, 0)
 end
 
 return {

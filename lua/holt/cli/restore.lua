@@ -87,10 +87,11 @@ local function restore_objects(file, first, path, folder, values)
   end
 end
 
--- Returns nil if the directory keeps its own journals. They may be newer than those of a backup for which no flag asked.
--- A directory with the mark has those of an interrupted restore.
+-- Returns nil if the directory keeps its own journals, which may be newer. It keeps them unless a flag of the backup or of the restore
+-- has asked for journals, or they are left from an interrupted restore.
 local function begin_journals(head, folder, values)
-  local may_keep = head.is_unasked and not values.journals_only and not files.stat(folder .. "/" .. MARK)
+  local is_asked = values.journals_only or not head.is_unasked
+  local may_keep = not is_asked and not files.stat(folder .. "/" .. MARK)
   local journals, err = core.journals_restore(folder .. "/journal", values.replace and not may_keep, values.new_key)
   if journals or err.code ~= "exists" then
     return transfer.must(journals, err)
@@ -110,6 +111,8 @@ local function say_journals(folder, head, values)
     term.say("restore: %s has the journals of %s with their key (log.id) and cursors. Start only %s with it; a copy for another node "
       .. "needs --journals-only --new-key", folder, head.node, head.node)
   end
+  term.say("restore: a node that starts there without the option connect dials the peers that %s has dialled, and exchanges entries "
+    .. "with them. For a rehearsal, use a separate network, or open the journals with redial = false", head.node)
   term.say("restore: journal entries from after the backup return only if another node still has them. Those of a device whose disk "
     .. "has been replaced may be lost without a further warning")
 end

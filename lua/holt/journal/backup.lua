@@ -233,6 +233,12 @@ local function has_journals(node)
   return data ~= nil and files.stat(data .. "/journal") ~= nil
 end
 
+---@param node holt.Node
+---@return boolean
+function M.has_stored_journals(node)
+  return node.cluster_settings.data ~= nil and has_journals(node)
+end
+
 ---Take both snapshots. The caller closes them.
 ---@param node holt.Node
 ---@param copy_objects? fun(): holt.Copy Nil at a node that is no member.

@@ -49,6 +49,18 @@ local function node_for(call, action)
   return AT_ANY_NODE[action] and call.node or call:cluster()
 end
 
+---A backup for which no flag asked for the journals has only the shared objects, unless the node has journals on its disk.
+---@param node holt.Node
+---@param request table
+---@return string
+local function action_of(node, request)
+  local is_unasked = request.action == "copy_all" and request.is_unasked
+  if is_unasked and not require("holt.journal.backup").has_stored_journals(node) then
+    return "copy"
+  end
+  return request.action
+end
+
 ---@param request table
 ---@return holt.audit.Entry|nil
 local function member_entry(request)
@@ -152,14 +164,15 @@ return {
     summary = "`copy` opens a snapshot of the whole state, `copy_all` also one of the journals. `read` gives the next piece of a `view`. "
       .. "`accept_lost` records that the handled journal entries which no member has are lost.",
     request = schema.object({ action = schema.text(""), view = schema.integer("", 1), pin = schema.integer("", 1),
-      is_local = { type = "boolean" } }),
+      is_local = { type = "boolean" }, is_unasked = schema.boolean("`copy_all` acts as `copy` if the node has no journals on disk.") }),
     answer = {},
     run = function(call, request)
       if not AT_MEMBERS[request.action] and not AT_ANY_NODE[request.action] then
         fail("invalid", "the action of a backup is copy, copy_all, read or accept_lost")
       end
-      return require("holt.api.transfer").answer(node_for(call, request.action), {
-        action = request.action, view = request.view, pin = request.pin,
+      local action = action_of(call.node, request)
+      return require("holt.api.transfer").answer(node_for(call, action), {
+        action = action, view = request.view, pin = request.pin,
         is_local = request.is_local, timeout = call.timeout, idle = BACKUP_IDLE,
       })
     end,
@@ -170,6 +183,7 @@ return {
     summary = "Parts of objects and of the whole state, for `holt export`, `import` and `backup`. Another version of holt can change it.",
     request = schema.object({}), answer = {},
     run = function(call, request)
+      request.action = action_of(call.node, request)
       local is_answered, answer = pcall(require("holt.api.transfer").answer, node_for(call, request.action), request)
       if not is_answered then
         if request.names64 and errors.has_code(answer, "denied") then
