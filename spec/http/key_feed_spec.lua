@@ -133,6 +133,16 @@ describe("a feed of one key", function()
     assert.equal(403, s:request("n1", "/number?id=secret").status)
   end)
 
+  scenario("answers 404 for a key that the map's codec refuses", function(s)
+    local heard = after(s, "n1", [[
+      local codec = { name = "digits", canonical = true, decode = tostring, encode = function(id) return (assert(id:match("^%d+$"))) end }
+      web:events("/digits/:id", { map = node:map("digits", { key_codec = codec }), key = ":id" })
+      web:websocket("/socket/:id", { map = node:map("digits", { key_codec = codec }), key = ":id" })
+      follow("/socket/17")]])
+    assert.same({ ["/socket/17"] = { "null" } }, heard)
+    assert.equal(404, s:request("n1", "/digits/abc").status)
+  end)
+
   scenario("feeds from an offline copy, within its prefix", function(s)
     after(s, "c1", [[
       assert(parcels:set("P1", 1))

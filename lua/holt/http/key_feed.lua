@@ -38,7 +38,7 @@ local M = {}
 ---@class holt.KeyFeed
 ---@field package map holt.Map
 ---@field package key_of fun(request: holt.HttpRequest): any, any
----@field package requested table<holt.HttpRequest, any> The key of each admitted request.
+---@field package requested table<holt.HttpRequest, { key: any, bytes: string }> The key of each admitted request, and its encoding.
 ---@field package shared? holt.SharedWatch
 local Feed = {}
 Feed.__index = Feed
@@ -91,7 +91,7 @@ local function refresh_all(shared)
   end
 end
 
--- It always ends by an error.
+-- Have each key read again when it changes. This ends only by raising an error.
 ---@param shared holt.SharedWatch
 ---@param pauses holt.Backoff
 local function watch_map(shared, pauses)
@@ -129,10 +129,10 @@ end
 ---Count a client of this key, until the guard is closed.
 ---@param self holt.KeyFeed
 ---@param key any
+---@param bytes string The encoded key.
 ---@return holt.FedKey
 ---@return holt.Guard
-local function join(self, key)
-  local bytes = must(core.object_encode(self.map[1], key, true))
+local function join(self, key, bytes)
   local shared = self.shared
   if not shared or shared.failure then
     shared = { map = self.map, keys = {} }
@@ -164,7 +164,8 @@ end
 ---@param sink holt.WebSocket|holt.EventStream
 ---@param request holt.HttpRequest
 function Feed:feed(sink, request)
-  local fed, _ <close> = join(self, self.requested[request])
+  local requested = self.requested[request]
+  local fed, _ <close> = join(self, requested.key, requested.bytes)
   local sent ---@type string|nil
   local function has_news()
     return fed.failure ~= nil or fed.text ~= sent
@@ -195,7 +196,18 @@ function Feed:serve(socket, request)
   self:feed(socket, request)
 end
 
----Wrap the handler of the route, so that a request without a key gets a status, and no connection.
+---Returns nil if the map cannot have this key. A function such as `return user and user.id` refuses a request with nil or false.
+---@param map holt.Map
+---@param key any
+---@return string|nil bytes
+local function encode_key(map, key)
+  if not key or not offline.covers(map, key) then
+    return nil
+  end
+  return (core.object_encode(map[1], key, true))
+end
+
+---Wrap the handler of the route, so that a request without a usable key gets an HTTP error before its stream begins.
 ---@param handler fun(request: holt.HttpRequest): ...
 ---@return fun(request: holt.HttpRequest): ...
 function Feed:admitting(handler)
@@ -204,10 +216,11 @@ function Feed:admitting(handler)
     if key == nil and err ~= nil then
       return nil, err
     end
-    if not key or not offline.covers(self.map, key) then -- A function such as `return user and user.id` refuses with nil or false.
+    local bytes = encode_key(self.map, key)
+    if not bytes then
       return errors.fail("not_found", "there is no feed for this request")
     end
-    self.requested[request] = key
+    self.requested[request] = { key = key, bytes = bytes }
     return handler(request)
   end
 end
