@@ -9,7 +9,7 @@ local DELIVERY_SECONDS = tonumber(os.getenv("DELIVERY_SECONDS") or (3 * DAY)) --
 local IS_STATUS = { accepted = true, sorted = true, delivered = true }
 
 local node = holt.node { cluster = { name = "parcels", members = 3 } }
-local scans = assert(node:journal("scans", { codec = "json", keep = { time = 30 * DAY } })) -- back to the oldest backup
+local scans = assert(node:journal("scans", { codec = "json", keep = { time = 30 * DAY } })) -- as long as backups are kept
 local parcels = node:map("parcels", { ttl = 90 * DAY }) -- what the tracking page shows
 local notices = node:queue("notices")
 

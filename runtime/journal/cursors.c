@@ -1,8 +1,8 @@
 /* cursors.c - named positions in a journal. They are read at the opening, and stay in memory.
  *
- * Retention may wait for them. A script can register a handler late, so each one counts at first. A cursor
- * cannot be deleted, so after that only those count that are in use. The list also has the positions of
- * consumer groups. */
+ * Retention without a limit waits for them. A script can register a handler late, so every stored cursor
+ * counts in the first minute. An abandoned cursor cannot be deleted, so after that minute only the cursors
+ * that were used count. The list also has the positions of consumer groups, which are not stored. */
 #include "journal/cursors.h"
 
 #include <stdlib.h>
@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "journal/storage/storage.h"
 
-enum { UNUSED_MS = 60000 }; /* Retention waits so long for a reader that is not in use. */
+enum { UNUSED_MS = 60000 }; /* How long retention waits for a reader that is not in use. */
 #define IN_USE UINT64_MAX
 
 struct holt__cursors {
@@ -22,10 +22,10 @@ struct holt__cursors {
 struct cursor {
   struct holt_list node;
   uint64_t position;
-  uint64_t awaited_until_ms; /* Or IN_USE. */
+  uint64_t awaited_until_ms; /* Retention waits for it until this time; IN_USE means without an end. */
   enum holt__writeback_state state;
   bool is_group;
-  bool is_set; /* It is stored, or will be. */
+  bool is_set; /* Its position is stored, or will be. A new cursor that has not moved yet has none. */
   char name[];
 };
 
@@ -131,7 +131,7 @@ void holt_journal_use_cursor(struct holt_journal *j, const char *name, uint64_t 
 
 void holt_journal_move_group(struct holt_journal *j, const char *id, uint64_t position) {
   move(find_or_add(j, id, true), position);
-  holt__journal_stir(j); /* Retention looks in each turn. */
+  holt__journal_stir(j); /* No commit follows that would wake retention. */
 }
 
 void holt_journal_leave_group(struct holt_journal *j, const char *id) {

@@ -14,12 +14,12 @@ local NOTED_MAX = 64
 ---@param log holt.Log
 function M.open(log)
   for _, id in ipairs(notes.get(log[1], NOTE)) do
-    core.journal_move_group(log[1], id, 0)
+    core.journal_move_group(log[1], id, 0) -- The group joins at the oldest entry and leaves at once, which starts that minute.
     core.journal_move_group(log[1], id, nil)
   end
 end
 
----The handler begins. It keeps all entries until it has read the group's offset.
+---A handler of the group begins. Retention keeps all entries until the handler has read the group's offset.
 ---@param member holt.GroupMember
 function M.join(member)
   local box = member.handler.log[1]
@@ -39,7 +39,7 @@ function M.move(member, position)
   core.journal_move_group(member.handler.log[1], member.id, position)
 end
 
----The handler has ended. After a reload its successor may be there already.
+---The handler has ended. The group stays if a reload has registered another handler of it already.
 ---@param member holt.GroupMember
 function M.leave(member)
   local log = member.handler.log
@@ -55,8 +55,8 @@ end
 ---@return boolean
 local function waits_for_readers(log)
   local keep = log.settings.keep or {}
-  local limit = keep.time or keep.entries or keep.bytes
-  return keep.confirmed_by ~= nil and limit == nil
+  local has_limit = keep.time or keep.entries or keep.bytes
+  return keep.confirmed_by ~= nil and not has_limit
 end
 
 ---Follow the offset while another member has the group's lock, which it keeps for as long as entries come. This runs until it is

@@ -194,7 +194,7 @@ local function note_batch_failure(handler, outcome, problem, entry)
   end
 end
 
--- Store the dead letter of an entry that is given up, however long that takes, since the offset must not pass the entry before.
+-- Store the dead letter of an entry that is given up, however long that takes: the offset may pass the entry only after that.
 ---@param position integer
 ---@param err holt.Error
 ---@param entry? holt.Entry Absent if the entry cannot be read.

@@ -46,7 +46,7 @@ local function fail_late()
   return errors.fail("timeout", "emit: not on the disk in time; an entry with this id is still being written", { may_have_run = true })
 end
 
----Have the entry on the disk here.
+---Wait until an entry with this id is on the local disk, and write it if there is none.
 ---@param log holt.Log
 ---@param name string
 ---@param bytes string
@@ -64,11 +64,13 @@ local function store(log, name, bytes, id, deadline)
       return hash, true
     elseif not err then
       return fail_late()
-    end -- That write has failed, so one of its waiters tries its own.
+    end -- That write has failed. The first waiter to wake up writes its own entry, and the others wait for that one.
   end
   local hash, err = find(log, name, id)
-  if hash or err then
-    return hash, err or true
+  if hash then
+    return hash, true
+  elseif err then
+    return nil, err
   end
   local waiters = wait_queue.new()
   local waiter <close> = waiters:push()
@@ -77,7 +79,7 @@ local function store(log, name, bytes, id, deadline)
     local written, failure
     if waiter.queue then
       written, failure = core.journal_emit(log[1], name, bytes, nil, nil, id)
-    else -- The caller was canceled already, or is where no task may wait.
+    else -- The caller has stopped waiting before this task began: it was canceled, timed out, or could not yield.
       failure = errors.new("canceled", "emit: nothing was written")
     end
     writes[key] = nil
@@ -109,7 +111,8 @@ function M.emit(log, name, bytes, opts, timeout)
     return nil, is_repeat
   end
   if opts.majority or (opts.holders or 0) > 0 then
-    local _, err = core.journal_confirm(log[1], hash, opts.holders, deadline and math.max(0, deadline - core.now()), opts.majority)
+    local seconds_left = deadline and math.max(0, deadline - core.now())
+    local _, err = core.journal_confirm(log[1], hash, opts.holders, seconds_left, opts.majority)
     if err then
       err.hash = hash
       err.may_have_run = true

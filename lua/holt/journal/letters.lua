@@ -29,7 +29,8 @@ end
 ---@param what string
 function M.check(log, dead, what)
   local is_journal = getmetatable(dead) == getmetatable(log)
-  if dead == log or not (is_journal or rawget(dead, "kind") == "queue") then
+  local is_other_journal = is_journal and dead ~= log
+  if not is_other_journal and rawget(dead, "kind") ~= "queue" then
     arguments.refuse(what, "option 'dead' must be a queue, or another journal")
   end
   local bytes, err = encode(dead, SAMPLE)
@@ -45,7 +46,10 @@ end
 ---@return holt.Entry|nil
 local function read_again(log, position)
   local list = core.journal_read(log[1], position, 1, nil, position + 1)
-  return list and list[1] and (reader.decode(log, list[1]))
+  if not list or not list[1] then
+    return nil
+  end
+  return (reader.decode(log, list[1]))
 end
 
 ---@param handler table
@@ -80,7 +84,7 @@ function M.new(handler, position, err, entry)
   return letter, core.to_hex(core.digest("sha256", cause))
 end
 
----Try once to store a letter. It loses a payload that does not fit.
+---Try once to store a letter. If its payload is too large or cannot be encoded, the letter is stored without it.
 ---@param dead any
 ---@param letter table
 ---@param id string

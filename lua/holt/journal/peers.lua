@@ -163,7 +163,7 @@ local function warn_of_forgetting(log, address)
   end
 end
 
----Dial who is known from before, unless the node's option `connect` says whom to dial. The other peers are then forgotten, or a later
+---Dial the remembered peers, unless the node has the option `connect`. In that case forget those that it is not dialling, or a later
 ---start without that option would dial them. Members are left to the cluster, which follows them when they move or are removed.
 ---@param log holt.Log
 function M.redial(log)
@@ -175,7 +175,7 @@ function M.redial(log)
     if is_address_of_member(node, address) then
       M.forget(log, address)
     elseif not node[link_peers.HAS_CONNECT] then
-      node:connect(address) -- the same address gives the same peer; one that is none any more is let be
+      node:connect(address) -- This adds no second peer for one address. An address that has become invalid is ignored.
     elseif not is_dialled(node, address) then
       M.forget(log, address)
       core.go(warn_of_forgetting, log, address)

@@ -154,7 +154,8 @@ void holt__majority_require(struct holt_journal *j, bool is_required) {
 
 void holt__majority_begin(struct holt_journal *j, struct holt__exchange *x) {
   x->begun_ms = now_ms(j);
-  holt__exchange_tell_if_in_memory(j, x); /* Our runs may go before our tips, and also show what we hold. */
+  /* Entries may be sent before the tips, and the neighbour infers from them too that we hold a copy. */
+  holt__exchange_tell_if_in_memory(j, x);
   announce_need(j, x);
   if (j->all->directory == NULL) return;
   if (j->options.is_one_way || holt_link_is_client(x->peer->link)) return;
