@@ -83,7 +83,7 @@ describe("docs/reference", function()
 
   it("lists the fields of an object that several operations of the API share once", function()
     local page = texts["api-operations.md"]
-    for _, field in ipairs({ "`origin_number?`", "`per_tenant?`", "`paused_tenants?`", "`copy_age?`" }) do
+    for _, field in ipairs({ "`origin_number?`", "`concurrency?`", "`idle_workers?`", "`copy_age?`" }) do
       local _, count = page:gsub(field:gsub("%?", "%%?"), "")
       assert.equal(1, count, field)
     end
