@@ -182,6 +182,9 @@ describe("a feed of one key", function()
     for options, message in pairs({
       ["{ map = parcels }"] = "needs a shared map and a key",
       ["{ map = 'parcels', key = ':id' }"] = "needs a shared map and a key",
+      ["parcels"] = "needs a shared map and a key",
+      ["{ map = parcels, key = 'id' }"] = '"id" would be a fixed key; write key = ":id"',
+      ["{ map = parcels, key = 'parcel/:id' }"] = "or a function of the request",
       ["{ key = ':id' }"] = "needs a shared map and a key",
       ["{ map = parcels, key = ':i' }"] = "the path /x/:id has no parameter :i",
       ["{ map = parcels, key = ':id', hear = 'a' }"] = "'hear'",

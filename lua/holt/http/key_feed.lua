@@ -225,6 +225,19 @@ function Feed:admitting(handler)
   end
 end
 
+---Whether a fixed key is the name of a parameter, or has a parameter inside. Such a feed would send `null` for good.
+---@param path string
+---@param key any
+---@return string|nil name
+local function parameter_in(path, key)
+  for name in path:gmatch("/[:*]([^/]+)") do
+    if key == name or (type(key) == "string" and key:find(":" .. name, 1, true)) then
+      return name
+    end
+  end
+  return nil
+end
+
 ---@param path string That of the route.
 ---@param map holt.Map
 ---@param key any ":NAME" for a parameter of the path, a function of the request, or a fixed key.
@@ -243,6 +256,11 @@ function M.new(path, map, key)
     end
     key_of = function(request) return request.params[parameter] end
   elseif type(key) ~= "function" then
+    local name = parameter_in(segments, key)
+    if name then
+      return nil, ('%q would be a fixed key; write key = ":%s" for the parameter, or a function of the request that returns the key')
+        :format(key, name)
+    end
     key_of = function() return key end
   end
   return setmetatable({ map = map, key_of = key_of, requested = setmetatable({}, { __mode = "k" }) }, Feed)

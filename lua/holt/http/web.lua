@@ -201,6 +201,8 @@ local function handler_of(self, name, path, given, rules, method)
     return given
   elseif given == nil then
     error(('web:%s: expected a function, or subjects such as { hear = "sensors.>" }, after the path'):format(name), 3)
+  elseif type(given) == "table" and rawget(given, "kind") == "map" then
+    error(('web:%s: a feed needs a shared map and a key, as in { map = node:map("parcels"), key = ":id" }'):format(name), 3)
   elseif type(given) == "table" and (given.map ~= nil or given.key ~= nil) then
     options.check("web:" .. name, given, FEED_RULES)
     local key = recorded(self, "route", ("key of %s"):format(path), given.key)
