@@ -54,6 +54,7 @@ describe("the command line", function()
         { "logs" },
       ["there is no command 'frobnicate'; see: holt --help"] = { "frobnicate" },
       ["there is no command '--vresion', did you mean: holt --version"] = { "--vresion" },
+      ["workflow: there is no command 'lst', did you mean: holt workflow list"] = { "workflow", "lst", "order", "--node", "n1" },
       ["man: unknown option --hlep, did you mean --help? There are: --help"] = { "man", "--hlep" },
       ["run: '--timeout' must be at least 0.001, but it is 0"] = { "run", "--timeout=0", "a.lua" },
       ["bench: --failovers must be at least 1, not 0"] = { "bench", "cluster", "--failovers", "0" },

@@ -74,6 +74,15 @@ describe("a journal's replica of the previous release", function()
     depot:eval("assert(log:emit('Changed', 1, { holders = 1, majority = true, timeout = 20 }))")
   end)
 
+  releases.previous("is named as the reason why it cannot skip or release", function(OLD, NEW)
+    local old = start(OLD, "old")
+    for _, words in ipairs({ { "skip", "orders", "1" }, { "release", "orders" } }) do
+      local result = assert(require("holt").process.run({ NEW, "journal", words[1], "--control", old.control, table.unpack(words, 2) }))
+      assert.is_false(result.ok)
+      assert.matches("this node runs an older release of holt", result.stderr, 1, true)
+    end
+  end)
+
   releases.previous("is backed up without a flag, and restores that file", function(OLD, NEW)
     local run = require("holt").process.run
     local old, file, folder = start(OLD, "old"), nodes.folder() .. "/backup", nodes.folder() .. "/again"

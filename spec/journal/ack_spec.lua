@@ -56,6 +56,7 @@ describe("t:ack of an entry", function()
       for _, message in pairs(s:each("select(2, pcall(count, 1, late or log:read({ from = 'start' })()))")) do
         assert.matches("only while its handler runs", message)
       end
+      assert.matches("or the entry that a journal's handler gets", s:eval("n1", "select(2, pcall(count, 1, { sku = 'fig' }))"), 1, true)
     end)
   end)
 end)

@@ -121,6 +121,7 @@ describe("a journal's handler with dead", function()
     for dead, message in pairs({
       ["log"] = "a queue, or another journal",
       ["node:map('m')"] = "a queue, or another journal",
+      ["'rejected'"] = 'not its name; write dead = node:queue%("rejected"%)',
       ["node:journal('raw')"] = "give it the codec",
       ["node:queue('bytes', { codec = 'raw' })"] = "give it the codec",
     }) do

@@ -122,7 +122,12 @@ local function dispatch(argv)
   if inner then
     verb, name = inner, inner.name
   end
-  local values, arguments, rest = args.parse(verb, table.move(argv, inner and 3 or 2, #argv, 1, {}))
+  local last = #argv
+  local is_group = verb.verbs and not verb.flags[1]
+  if is_group and argv[2] and argv[2]:find("^%w") then -- The word is no inner verb. That is the mistake, and not the flags behind it.
+    last = 2
+  end
+  local values, arguments, rest = args.parse(verb, table.move(argv, inner and 3 or 2, last, 1, {}))
   if not values then
     return term.stop(2, "%s: %s", name, arguments)
   elseif values.help then

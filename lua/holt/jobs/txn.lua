@@ -158,6 +158,9 @@ function Txn.ack(t, job, opts)
   local acknowledge = not is_job(job) and extensions.acknowledger_of(job)
   if acknowledge then
     return acknowledge(t, job, opts)
+  elseif not is_job(job) then
+    objects.misuse("ack", "expected a job from queue:reserve or queue:work, or the entry that a journal's handler gets as its second "
+      .. "argument, got %s", type(job))
   end
   local draft, place = require_lease(t, "ack", job)
   local result = options.check("t:ack", opts, ACK_RULES).result

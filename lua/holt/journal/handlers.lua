@@ -26,7 +26,7 @@ local M = {}
 local RULES = {
   batch = { "integer", min = 1, max = batches.MAX },
   cursor = { "string" },
-  dead = { "table" },
+  dead = { "table|string" },
   from = { "string|table|integer" },
   group = { "string" },
   key = { "string" },

@@ -30,7 +30,9 @@ end
 function M.check(log, dead, what)
   local is_journal = getmetatable(dead) == getmetatable(log)
   local is_other_journal = is_journal and dead ~= log
-  if not is_other_journal and rawget(dead, "kind") ~= "queue" then
+  if type(dead) == "string" then
+    arguments.refuse(what, "option 'dead' must be a queue, or another journal, not its name; write dead = node:queue(%q)", dead)
+  elseif not is_other_journal and rawget(dead, "kind") ~= "queue" then
     arguments.refuse(what, "option 'dead' must be a queue, or another journal")
   end
   local bytes, err = encode(dead, SAMPLE)

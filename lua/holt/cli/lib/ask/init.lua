@@ -605,6 +605,9 @@ function M.question(client, values, request, changes)
     return answer
   elseif has_answered then
     local message = tostring(err):gsub("err:outcome%(timeout%) waits for the answer", "check before you try again")
+    if err.code == "invalid" and err.message:find("^there is no method") then
+      message = "this node runs an older release of holt, which lacks the command; upgrade the node, or ask another one: " .. message
+    end
     return nil, message, exit_of_answer(err)
   end
   return nil, lost_answer(err, changes and was_asked)
