@@ -166,12 +166,25 @@ for place, simulate in pairs { member = flows.at_member, ["client #slow"] = flow
         eval("assert(flow:start('r', nil, { key_seed = 'k' }))")
         flows.await(s, at, "r", "done")
         assert.same({
-          booked = "db696838-401f-80bf-8868-ef0d886e3067",
-          first = "c68dff92-401f-8140-89cb-aebf4ac68c8a",
-          second = "71d674f3-401f-861d-8100-854598000ca6",
-          x = "a9253170-401f-83bc-8b14-b5edac50ee92",
-          y = "904d4288-401f-8a2f-8c85-b8353f01859d",
+          booked = "b4b18239-401f-8042-855f-b8eed84a028c",
+          first = "e8d0c81c-401f-85e1-8577-6059da327cd8",
+          second = "4cecda0b-401f-8c29-8a48-bc44ea97b050",
+          x = "20da8f24-401f-833c-8c20-4d31fbae0dad",
+          y = "9c1f556a-401f-80bd-8130-f54635c2f1f8",
         }, eval("local ids = {} for job in out:jobs() do ids[job.body] = job.id end return ids"))
+      end)
+    end)
+
+    it("is enqueued for each item of a collect, also if a later item gets the id of a child that has expired", function()
+      check([[
+        local child = node:workflow("child", { keep = 1 }, function(w, item) w:sleep("rest", item == "slow" and 5 or 0) end)
+        local function collect(t, outcome) t:put(out, outcome.error or outcome.item) end
+        flow = node:workflow("flow", function(w)
+          w:each("all", child, { "ada", "slow", "ada" }, { collect = collect, limit = 1, id = function(item) return item end })
+        end)]], function(eval, s, at)
+        eval("assert(flow:start('r'))")
+        flows.await(s, at, "r", "done")
+        assert.same({ "ada", "slow", "ada" }, eval("local list = {} for job in out:jobs() do list[#list + 1] = job.body end return list"))
       end)
     end)
   end)

@@ -21,7 +21,7 @@ local NOT_ACKNOWLEDGED = "%s: %s: option 'entry' must be an entry of a journal t
 
 ---@class holt.FollowUpRun
 ---@field entry? holt.Entry The option of its start.
----@field set_cause? fun(cause: string) Nil if its keys derive from something else.
+---@field set_cause? fun(cause: string) Nil if the run has a seed already, from `key_seed` or from a step.
 
 ---@class holt.TxnRun
 ---@field acked_entries? holt.AckedEntries
@@ -37,7 +37,10 @@ local function canonical_body(queue, bytes)
     return bytes
   end
   local is_decoded, body = core.object_decode(queue[1], bytes)
-  return is_decoded and core.msgpack_encode(body) or bytes
+  if is_decoded then
+    return core.msgpack_encode(body)
+  end
+  return bytes
 end
 
 ---A script may use an id again, and the later job then has the same key. Only its number tells such a job from all others.
@@ -54,7 +57,8 @@ end
 ---@param t holt.TxnRun
 ---@return string|nil cause Nil if the transaction acknowledges no job.
 local function cause_of_jobs(t)
-  local ended, is_nacked = t.ended or NONE, t.is_nacked or NONE
+  local ended = t.ended or NONE
+  local is_nacked = t.is_nacked or NONE
   if #ended == 1 and not is_nacked[ended[1]] then
     return cause_of_job(ended[1])
   end
@@ -81,8 +85,12 @@ end
 ---@param body function
 ---@return string|nil misuse The error to raise.
 function M.conclude(t, body)
-  local entries, runs, put_entries = t.acked_entries, t.started_runs, t.put_entries
-  if not (t.ended or entries or runs or put_entries) or options.is_own(body) then
+  local entries = t.acked_entries
+  local runs = t.started_runs
+  local put_entries = t.put_entries
+  local has_ack = t.ended or entries
+  local has_work = has_ack or runs or put_entries
+  if not has_work or options.is_own(body) then
     return nil
   end
   local cause, put_causes
@@ -103,8 +111,8 @@ function M.conclude(t, body)
   end
   local has_all_causes = t.draft:name_puts(0, cause, put_causes, canonical_body)
 
-  for i = 1, runs and #runs or 0 do
-    local run, own_cause = runs[i], cause
+  for _, run in ipairs(runs or NONE) do
+    local own_cause = cause
     if run.entry then
       own_cause = entries and entries:cause_of(run.entry)
       if not own_cause then

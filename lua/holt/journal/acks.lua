@@ -194,7 +194,10 @@ function M.ack(t, entries)
     refuse(t, list)
   end
   record(t, list, stored[""])
-  t.acked_entries = setmetatable({ offers = list, cause = #list == 1 and cause_of(first) or nil }, Acked)
+  t.acked_entries = setmetatable({ offers = list }, Acked)
+  if #list == 1 then
+    t.acked_entries.cause = cause_of(first)
+  end
 end
 
 ---`t:ack(entry)` and `t:ack(entries)`, with the checks of their arguments.

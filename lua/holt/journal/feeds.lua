@@ -3,15 +3,23 @@
 --
 -- A group has the name "journal:" DIGEST among the outboxes of a workflow. `holt.places` has its record under "%feeds:" NAME.
 -- @module holt.journal.feeds
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local reading = require("holt.objects.object.reading")
 local scope = require("holt.script.scope")
 
 local M = {}
 
-M.MAP, M.PREFIX = "holt.places", "%feeds:"
+M.MAP = "holt.places"
+M.PREFIX = "%feeds:"
 
-local NAME_PREFIX, DIGEST_BYTES = "journal:", 8
+local NAME_PREFIX = "journal:"
+local DIGEST_BYTES = 8
+local LINEARIZABLE = { linearizable = true }
 
 ---@class holt.FeedRecord
 ---@field journal string
@@ -19,16 +27,21 @@ local NAME_PREFIX, DIGEST_BYTES = "journal:", 8
 ---@field cluster string The id of the cluster in which the group may answer. Any other cluster is restored, and not yet released.
 ---@field workflows table<string, true>
 
----By their tasks, the members of groups.
----@type table<lightuserdata, holt.GroupMember>
-M.members = {}
+---@class holt.Node
+---@field _first_group_at number The `core.now()` at which the first of its groups began.
+
+---@type table<lightuserdata, holt.GroupMember> The members of groups, by their tasks.
+local members = {}
 
 ---The member of a group whose handler the running task works for.
 ---@return holt.GroupMember|nil
 function M.current()
   local task = core.current()
-  local member = M.members[scope.callers[task] or task]
-  return member and member.items and member
+  local member = members[scope.callers[task] or task]
+  if member and member.items then
+    return member
+  end
+  return nil
 end
 
 ---@param id string Of a group.
@@ -48,6 +61,57 @@ end
 ---@return holt.Map
 function M.map(node)
   return reading.own(node:map(M.MAP))
+end
+
+---@param member holt.GroupMember
+local function read_fed(member)
+  local node = member.handler.log.node
+  local record = must(M.map(node):get(M.PREFIX .. member.name, LINEARIZABLE))
+  member.fed = record and record.workflows or {}
+  if next(member.fed) then
+    node._feeds().answer(member, lists.keys(member.fed))
+  end
+end
+
+---@param member holt.GroupMember
+local function watch_record(member)
+  local watch <close> = M.map(member.handler.log.node):watch({ prefix = M.PREFIX .. member.name, resync = true })
+  read_fed(member)
+  for _ in watch do
+    read_fed(member)
+  end
+end
+
+---Every member watches its group's record, because the member that sent the first signal may die as the only one that has that entry.
+---The group's own task reports the failures that also end this watch.
+---@param member holt.GroupMember
+local function keep_watching(member)
+  local pauses = backoff.new()
+  while member.handler.log.node:is_open() do
+    local _, err = pcall(watch_record, member)
+    if errors.has_code(err, "canceled") then
+      return
+    end
+    pauses:sleep()
+  end
+end
+
+---The running task becomes this member of a group. Until the result is closed, the member answers the workflows that its group feeds.
+---@param member holt.GroupMember
+---@return table membership
+function M.join(member)
+  local node = member.handler.log.node
+  local task = core.current()
+  node._first_group_at = node._first_group_at or core.now()
+  members[task] = member
+  local watcher = core.go_uncounted(keep_watching, member)
+  return defer(function()
+    members[task] = nil
+    watcher:cancel()
+    for _, workflow in ipairs(lists.keys(member.answerers)) do
+      member.answerers[workflow]:cancel()
+    end
+  end)
 end
 
 return M

@@ -25,7 +25,6 @@ local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local feeds = require("holt.journal.feeds")
 local group_retention = require("holt.journal.group_retention")
-local lists = require("holt.util.lists")
 local locks = require("holt.objects.lock")
 local must = require("holt.util.must")
 local places = require("holt.journal.place")
@@ -92,12 +91,8 @@ local GROUP_MAX, ID_MAX = 255, 200 -- bytes
 ---@field history? string The cluster's history that `position` belongs to.
 ---@field name string This field and the following ones are for the workflows that the group feeds: see holt.journal.feeds.
 ---@field fed table<string, true> The workflows in the group's record.
----@field signaled? table<string, true> Other workflows, which the running handler may have added to the record.
 ---@field answerers table<string, holt.Task> By workflow.
 ---@field changed holt.WaitQueue It is woken when `position` may have moved.
-
----@class holt.Node
----@field _first_group_at number The `core.now()` at which the first of its groups began.
 
 ---Raises misuse of the option `group`.
 ---@param log holt.Log
@@ -208,15 +203,6 @@ end
 ---@field time number
 ---@field late? holt.SequenceRange
 
--- Answer the waits of these workflows that are about to time out.
----@param self holt.GroupMember
----@param workflows? table<string, true>
-local function feed(self, workflows)
-  if workflows and next(workflows) then
-    self.handler.log.node._feeds().answer(self, lists.keys(workflows))
-  end
-end
-
 -- Run the handler, and note in the place what it has dealt with.
 ---@param self holt.GroupMember
 ---@param lock holt.Lock
@@ -232,8 +218,6 @@ local function call(self, lock, items)
   self.items = items
   local is_handled = self.handle(handler.log, handler, entries[1])
   self.items = nil
-  feed(self, self.signaled)
-  self.signaled = nil
   handler.entry, handler.entries = nil, nil
   local is_skipped = not is_handled and #items == 1 and is_active(handler)
   local rest, state = {}, nil
@@ -507,8 +491,6 @@ local function take_turn(self)
   end
   self.position, self.idle_in = start, nil
   self.history = history
-  self.fed = place.fed
-  feed(self, self.fed)
   stalls.pass(log, ("group '%s'"):format(self.id), start)
   self.passed, self.pass_at = self.position, core.now() + PASS_AFTER
   local ok, raised = pcall(follow, self, lock)
@@ -542,16 +524,8 @@ function M.serve(handler, handle, report)
   local self = { handler = handler, id = id, place = places.new(handler.log, id, handler.group), handle = handle, report = report,
     position = 0, passed = 0, unsaved = 0, save_at = math.huge, pass_at = math.huge, patience = PATIENCE,
     name = feeds.name_of(id), fed = {}, answerers = {}, changed = wait_queue.new() }
-  local node, task = handler.log.node, core.current()
   handler.member = self
-  node._first_group_at = node._first_group_at or core.now()
-  feeds.members[task] = self
-  local _ <close> = defer(function()
-    feeds.members[task] = nil
-    for _, workflow in ipairs(lists.keys(self.answerers)) do
-      self.answerers[workflow]:cancel()
-    end
-  end)
+  local _ <close> = feeds.join(self)
   group_retention.join(self)
   local _ <close> = defer(function() group_retention.leave(self) end)
   while not handler.is_off do

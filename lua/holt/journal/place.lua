@@ -45,7 +45,6 @@ local parked = setmetatable({}, { __mode = "k" })
 ---@field group? string Its name.
 ---@field prefix string
 ---@field id string
----@field fed table<string, true> The workflows that the group fed when the place was last loaded.
 ---@field private history? string The one that it was loaded from: see `history_of`.
 ---@field private recalled table<string, integer> By retired author. Another member may have raised it since an earlier turn.
 ---@field private is_current table<string, true> The authors that were recalled in this turn.
@@ -155,10 +154,7 @@ end
 function Place:load()
   local map, key = self:missed_key()
   local mark = must(map:entry(self.prefix, LINEARIZABLE))
-  local feeds_key = feeds.PREFIX .. feeds.name_of(self.id)
-  local stored = self:read({ key, feeds_key }, 2)
-  self.missed = stored[key] or {}
-  self.fed = stored[feeds_key] and stored[feeds_key].workflows or {}
+  self.missed = self:read({ key }, 1)[key] or {}
   local history, revision = M.history_of(self.log), mark and mark.revision
   local has_other_mark = self.mark ~= nil and revision ~= self.mark
   local was_dropped = self.is_marked and (not mark or has_other_mark)

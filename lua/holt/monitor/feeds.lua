@@ -21,15 +21,20 @@ local BEHIND = "Workflow '%s' has timeouts that are %.0f s late: group '%s' of j
 ---@field is_restored boolean The group waits for `holt journal release`.
 ---@field delay number As from `delay_of`.
 
----For how many seconds the oldest wait has been due that lacks the answer of a group.
+---For how many seconds the oldest wait has been due that lacks the answer of a group. 0 in the grace period after a start.
 ---@param node holt.Node
 ---@param workflow string
 ---@param name string Of the group.
 ---@return number
 local function delay_of(node, workflow, name)
   local runs = require("holt.workflow.store").open(node, workflow).runs
-  local first = must(runs:page({ prefix = require("holt.workflow.store.outbox_asks").prefix(name), limit = 1 })).entries[1]
-  return first and math.max(0, clock.now(node) - first.value.time) or 0
+  local asks = require("holt.workflow.store.outbox_asks")
+  local first = must(runs:page({ prefix = asks.prefix(name), limit = 1 })).entries[1]
+  local notes = must(runs:get(asks.NOTES)) or {}
+  if not first or require("holt.workflow.feeds.records").grace_left(node, notes[name]) > 0 then
+    return 0
+  end
+  return math.max(0, clock.now(node) - first.value.time)
 end
 
 ---@param node holt.Node

@@ -166,7 +166,8 @@ function Relay:resume()
   self:update({ position = position, skipped = found.trimmed, last_number = false, last_id = false, may_resume = false,
     is_stopped = false, is_new = false, former_asides = false, read = read or false, restore = false, resumed_at = clock.now(self.node),
     started = lists.filter(self.state.started or {}, function(number) return number <= position end) })
-  self.outbox.scan, self.outbox._read = nil, read
+  self.outbox.scan = nil
+  self.outbox._read = read
   self:log("warn", "an operator has resumed the outbox; relaying continues after row %d", position)
 end
 

@@ -224,7 +224,8 @@ end
 ---@return boolean was_stopped
 ---@return integer? given_up Of a new outbox without `again`: the rows that the former cluster has set aside.
 function M.resume(node, name, again)
-  local was_stopped, given_up = false, nil ---@type boolean, integer|nil
+  local was_stopped = false
+  local given_up ---@type integer|nil
   M.change(node, name, function(state, t)
     was_stopped = state.is_stopped == true
     if was_stopped and again and not M.is_new(state) then

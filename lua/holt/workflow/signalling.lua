@@ -131,7 +131,9 @@ end
 function M.date(node, message, time, waits)
   local restored_at = records.restored_at(node)
   message.written = math.min(time, clock.now(node))
-  message.restored_at = message.written < restored_at and restored_at or nil
+  if message.written < restored_at then
+    message.restored_at = restored_at
+  end
   message.waits = waits or nil
 end
 
@@ -140,21 +142,20 @@ end
 ---@param member holt.GroupMember
 ---@param message holt.workflow.Message
 ---@param opts? holt.SignalOptions
----@return boolean is_first The group has to begin to feed the workflow. A handler that runs once leaves no member to answer.
+---@return boolean is_first The group must begin to feed the workflow. Never true for `log:once`, which leaves no member to answer.
 local function date_for_group(self, member, message, opts)
-  local entry, time = opts and opts.entry, math.huge
+  local entry = opts and opts.entry
+  local time = math.huge
   for _, item in ipairs(assert(member.items)) do
     if not entry or item.entry == entry then
       time = math.min(time, item.time)
     end
   end
   M.date(self.node, message, time, member.handler.signals_wait)
-  if member.fed[self.name] or member.handler.is_once or producer.needs_member(self, "write") then
+  if member.fed[self.name] or member.handler.is_once then
     return false
   end
-  member.signaled = member.signaled or {}
-  member.signaled[self.name] = true
-  return true
+  return not producer.needs_member(self, "write")
 end
 
 ---The member of a group whose handler is running, if that group belongs to the workflow's node.
@@ -162,7 +163,10 @@ end
 ---@return holt.GroupMember|nil
 local function sending_member(self)
   local member = feeds.current()
-  return member and member.handler.log.node == self.node and member or nil
+  if member and member.handler.log.node == self.node then
+    return member
+  end
+  return nil
 end
 
 ---@param member holt.GroupMember
@@ -247,7 +251,8 @@ function M.send_in(self, t, id, name, value, opts)
   if not message then
     return t:abort(problem) --[[@as any]]
   end
-  local inbox, member = inboxes.open(t, self.store, id), sending_member(self)
+  local inbox = inboxes.open(t, self.store, id)
+  local member = sending_member(self)
   if member and date_for_group(self, member, message, opts) then
     records.add(t, member, self.store, assert(message.written))
   end

@@ -178,9 +178,12 @@ local function of_group(self, step, note)
   if note.cluster ~= records.cluster_of(self.node) then
     text = "'%s' does not time out, because group '%s' of journal '%s' holds it after a restore; when the nodes that write the journal "
       .. "are back, run: holt journal release %s"
+  elseif records.grace_left(self.node, note) > 0 then
+    text = "'%s' times out shortly: a node of group '%s' has just started, and gives the writers of journal '%s' time to reconnect"
   end
   local found = hold("journal", text, step.name, note.group, note.journal, note.journal)
-  found.step, found.target = step.name, note.journal
+  found.step = step.name
+  found.target = note.journal
   return found
 end
 
@@ -211,7 +214,10 @@ function M.of(run, job, info, others)
   local record = run.records[step.name]
   if record and record.outbox and feeds.is_name(record.outbox) then
     local note = (must(run.store.runs:get(asks.NOTES)) or {})[record.outbox]
-    return note and of_group(run.store, step, note) or of_step(run.store, step)
+    if note then
+      return of_group(run.store, step, note)
+    end
+    return of_step(run.store, step)
   elseif record and record.outbox then
     local found = hold("outbox", "'%s' times out once outbox '%s' has relayed the signals from before its deadline", step.name,
       record.outbox)

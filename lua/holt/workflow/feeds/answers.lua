@@ -21,6 +21,7 @@ local M = {}
 
 local LATEST = { linearizable = true }
 local GRACE = 1.2 -- Times `backoff_max`: the nodes that write the journal have dialed again by then.
+local WRITABLE_POLL = 1 -- Seconds between two checks of a journal that cannot write, while an ask waits.
 local TICK = 0.001 -- seconds; an answer must be later than its ask
 local HELD = "%s: journal '%s': the cluster was restored, so group '%s' holds the timeouts of workflow '%s'. When the nodes that write "
   .. "this journal are back, run: holt journal release %s"
@@ -30,6 +31,7 @@ local FAILING = "%s: journal '%s': group '%s' cannot let the waits of workflow '
 ---@field member holt.GroupMember
 ---@field store holt.workflow.Store
 ---@field answers_from number The `core.now()` at which the grace period ends.
+---@field has_noted_grace? boolean The group's note tells when the grace period after the start ends.
 ---@field is_changed? boolean There is a new ask, or the notes have changed.
 ---@field failure? any Why a watch has ended.
 ---@field held_in? string The cluster whose hold was logged.
@@ -43,7 +45,10 @@ local FAILING = "%s: journal '%s': group '%s' cannot let the waits of workflow '
 ---@return number seconds
 local function grace_of(node)
   local given = node:settings().backoff_max
-  return GRACE * (given and given.value or core.node_defaults().backoff_max)
+  if given then
+    return GRACE * given.value
+  end
+  return GRACE * core.node_defaults().backoff_max
 end
 
 ---@param feed holt.workflow.Feed
@@ -73,13 +78,17 @@ local function read_record(feed, t)
   else
     record = must(map:get(key, LATEST))
   end
-  return record and record.workflows[feed.store.name] and record
+  if record and record.workflows[feed.store.name] then
+    return record
+  end
+  return nil
 end
 
 ---Put the note back if a worker of 0.9.0 has withdrawn it, or an import has left it out.
 ---@param feed holt.workflow.Feed
 local function keep_note(feed)
-  local of, name = feed.store, feed.member.name
+  local of = feed.store
+  local name = feed.member.name
   if (must(of.runs:get(asks.NOTES)) or {})[name] then
     return
   end
@@ -91,12 +100,25 @@ local function keep_note(feed)
   end))
 end
 
+---Tell operators that the group is present, although it answers no ask yet.
+---@param feed holt.workflow.Feed
+local function note_grace(feed)
+  local of = feed.store
+  local remaining = feed.answers_from - core.now()
+  if remaining > 0 and not feed.has_noted_grace then
+    local fields = { answers_at = clock.now(of.node) + remaining }
+    must(of.node:txn(function(t) asks.note(t, of.runs, feed.member.name, fields) end))
+  end
+  feed.has_noted_grace = true
+end
+
 ---The seconds until the group may begin to answer the oldest ask. Without an ask, or after a restore, only a change can end that wait.
 ---@param feed holt.workflow.Feed
 ---@param record holt.FeedRecord
 ---@return number
 local function delay_of(feed, record)
-  local of, log = feed.store, feed.member.handler.log
+  local of = feed.store
+  local log = feed.member.handler.log
   local cluster = records.cluster_of(of.node)
   if record.cluster ~= cluster then
     if feed.held_in ~= cluster then
@@ -108,8 +130,10 @@ local function delay_of(feed, record)
   local first = must(of.runs:page({ prefix = asks.prefix(feed.member.name), limit = 1 })).entries[1]
   if not first then
     return math.huge
-  elseif core.journal_is_writable(log[1]) == false then -- It takes no entries from their writers, as if this node were down.
-    feed.answers_from = core.now() + grace_of(of.node)
+  elseif core.journal_is_writable(log[1]) == false then
+    -- The journal takes no entries, as if this node were down. So the writers get a whole grace period once it has recovered.
+    feed.answers_from = core.now() + WRITABLE_POLL + grace_of(of.node)
+    return WRITABLE_POLL
   end
   return math.max(feed.answers_from - core.now(), first.value.time + TICK - clock.now(of.node))
 end
@@ -119,16 +143,21 @@ end
 ---@param goal? holt.workflow.FeedGoal
 ---@return boolean
 local function has_reached(member, goal)
-  return goal ~= nil and member.position >= goal.position and member.history == places.history_of(member.handler.log)
+  if not goal or member.position < goal.position then
+    return false
+  end
+  return member.history == places.history_of(member.handler.log)
 end
 
 ---@param feed holt.workflow.Feed
 ---@param goal holt.workflow.FeedGoal
 local function answer(feed, goal)
-  local of, name = feed.store, feed.member.name
+  local of = feed.store
+  local name = feed.member.name
   local _, is_answered = must(of.node:txn(function(t)
     local record = read_record(feed, t)
-    local may_answer = record ~= nil and record.cluster == records.cluster_of(of.node) and has_reached(feed.member, goal)
+    local is_released = record ~= nil and record.cluster == records.cluster_of(of.node)
+    local may_answer = is_released and has_reached(feed.member, goal)
     if may_answer then
       asks.announce(t, of.runs, name, nil, goal.time)
     end
@@ -139,10 +168,11 @@ local function answer(feed, goal)
   end
 end
 
----Answer until the group feeds the workflow no more. Raises error tables.
+---Answer the asks. If the group is forgotten, this waits for its next note. It ends only by raising an error table.
 ---@param feed holt.workflow.Feed
 local function serve(feed)
-  local member, of = feed.member, feed.store
+  local member = feed.member
+  local of = feed.store
   local new_asks <close> = of.runs:watch({ prefix = asks.prefix(member.name), resync = true })
   local notes <close> = of.runs:watch({ prefix = asks.NOTES, resync = true })
   local tasks = { core.go_uncounted(follow, feed, new_asks), core.go_uncounted(follow, feed, notes) }
@@ -155,18 +185,21 @@ local function serve(feed)
   while not feed.failure do
     feed.is_changed = false
     local record = read_record(feed)
-    member.fed[of.name] = record and true
-    if not record then
-      return
+    local delay = math.huge
+    if record then
+      keep_note(feed)
+      note_grace(feed)
+      delay = delay_of(feed, record)
     end
-    keep_note(feed)
-    local delay = delay_of(feed, record)
     if delay > 0 then
       goal = nil
     elseif not goal then
       goal = { position = select(2, must(core.journal_bounds(member.handler.log[1]))), time = clock.now(of.node) }
     end
-    local deadline = goal and math.huge or core.now() + math.max(delay, TICK)
+    local deadline = math.huge
+    if not goal then
+      deadline = core.now() + math.max(delay, TICK)
+    end
     member.changed:wait_until(function() return feed.is_changed or feed.failure or has_reached(member, goal) end, deadline)
     if goal and has_reached(member, goal) then
       answer(feed, goal)
@@ -179,7 +212,9 @@ end
 ---@param member holt.GroupMember
 ---@param workflow string
 local function keep_serving(member, workflow)
-  local log, pauses, reported = member.handler.log, backoff.new(), nil
+  local log = member.handler.log
+  local pauses = backoff.new()
+  local reported ---@type string|nil
   local _ <close> = defer(function() member.answerers[workflow] = nil end)
   local function begin()
     local of = store.open(log.node, workflow)
@@ -199,7 +234,7 @@ local function keep_serving(member, workflow)
   end
 end
 
----Have a member answer for these workflows, as far as its group feeds them.
+---Start a task that answers each of these workflows, unless the member has one.
 ---@param member holt.GroupMember
 ---@param workflows string[]
 function M.start(member, workflows)

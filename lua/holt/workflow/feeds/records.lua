@@ -19,11 +19,13 @@ M.FENCE = -1
 
 -- The log of a restored cluster begins at the time of day in microseconds, and no other cluster gets this far.
 local RESTORED_INDEX = clock.EARLIEST * 1e6
+local UNKNOWN_CLUSTER = "" -- No cluster has this id, so a group with it holds the timeouts until it is released.
 
 ---@class holt.workflow.RelayNote
 ---@field journal? string This field and the next two: as in the record of a group.
 ---@field group? string
 ---@field cluster? string
+---@field answers_at? number When the grace period ends of the group's member that has started last.
 
 ---@class holt.Node
 ---@field package _restore? { cluster: integer, at: number }
@@ -42,9 +44,23 @@ function M.restored_at(node)
   local cluster = core.cluster_id(node)
   if not node._restore or node._restore.cluster ~= cluster then
     local index = must(core.cluster_status(node)).applied
-    node._restore = { cluster = cluster, at = index >= RESTORED_INDEX and index / 1e6 or 0 }
+    node._restore = { cluster = cluster, at = 0 }
+    if index >= RESTORED_INDEX then
+      node._restore.at = index / 1e6
+    end
   end
   return node._restore.at
+end
+
+---The seconds for which a member of the group, which has just started, still waits for the journal's writers. 0 if none does.
+---@param node holt.Node
+---@param note? holt.workflow.RelayNote
+---@return number
+function M.grace_left(node, note)
+  if not (note and note.answers_at) then
+    return 0
+  end
+  return math.max(0, note.answers_at - clock.now(node))
 end
 
 ---@param t holt.Txn
@@ -61,11 +77,15 @@ end
 ---@param of holt.workflow.Store
 ---@param written number The time of the signal.
 function M.add(t, member, of, written)
-  local map, key, handler = feeds.map(of.node), feeds.PREFIX .. member.name, member.handler
+  local map = feeds.map(of.node)
+  local key = feeds.PREFIX .. member.name
+  local handler = member.handler
   local record = t:get(map, key)
   if not record then
-    local cluster = written < M.restored_at(of.node) and "" or M.cluster_of(of.node)
-    record = { journal = handler.log.name, group = handler.group, cluster = cluster, workflows = {} }
+    record = { journal = handler.log.name, group = handler.group, cluster = M.cluster_of(of.node), workflows = {} }
+    if written < M.restored_at(of.node) then
+      record.cluster = UNKNOWN_CLUSTER
+    end
   end
   if not record.workflows[of.name] then
     t:set(map, key, tables.merged(record, { workflows = tables.merged(record.workflows, { [of.name] = true }) }))
@@ -120,7 +140,7 @@ function M.release(node, journal, how)
     for _, workflow in ipairs(lists.keys(records[name].workflows)) do
       workflows[workflow] = true
       if how.forget then
-        pcall(asks.wake, store.open(node, workflow), name, math.huge) -- If this fails, the runs look again by themselves.
+        pcall(asks.wake, store.open(node, workflow), name, math.huge) -- If this fails, the runs check again after their pause.
       end
     end
   end

@@ -58,7 +58,9 @@ end
 ---@return integer dropped The number of signals that came too long before the run.
 function M.merge(head, list)
   local timely = lists.filter(list, function(signal) return head.started <= signal.at + START_WITHIN end)
-  local known, inbox, early_ids = lists.set(head.signal_ids or NONE), {}, {}
+  local known = lists.set(head.signal_ids or NONE)
+  local inbox = {}
+  local early_ids = {}
   for _, signal in ipairs(timely) do
     if not known[signal.id] then
       table.insert(inbox, { name = signal.name, value = signal.value, at = signal.at, written = signal.written, trace = signal.trace })

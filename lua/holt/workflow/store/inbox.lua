@@ -100,7 +100,7 @@ function Inbox:add(message)
   end
   local signal = { name = message.name, value = message.value, at = message.at or clock.now(self.store.node), trace = message.trace }
   signal.written, signal.restore = message.written, message.restore
-  if message.restored_at and head.started < message.restored_at then -- The backup has this run, so it is not older than the start.
+  if message.restored_at and head.started < message.restored_at then -- The backup has this run, so it was made after the run's start.
     signal.restore = { backup_at = head.started }
   end
   message.run_trace = head.trace

@@ -80,14 +80,16 @@ function M.seed_in(t, workflow, id)
   return call and hash(string.pack("<zzzz", M.of_step(call.run, call.name), call.item_id or "", workflow, id))
 end
 
----Give ids to the jobs that the function of that call has put without one. They derive from the call's key.
+---Give ids to the jobs that the function of a `w:txn` or a `collect` has put without one. They derive from the key of that call.
 ---@param t any
 ---@param op_count integer The number of operations that the transaction had before that function.
----@param item? string|integer What tells the item that `w:each` collects from the others.
-function M.name_puts(t, op_count, item)
+---@param index? integer Of the item that `w:each` collects.
+---@param item_id? string Of that item, if the script has chosen it.
+function M.name_puts(t, op_count, index, item_id)
   local call = t.workflow_call
   if t.draft:has_unnamed_put(op_count) then
-    follow_ups.name_puts(t.draft, op_count, string.pack("<zzz", M.of_step(call.run, call.name), type(item), item or ""))
+    local cause = string.pack("<zzi8", M.of_step(call.run, call.name), item_id or "", index or 0)
+    follow_ups.name_puts(t.draft, op_count, cause)
   end
 end
 

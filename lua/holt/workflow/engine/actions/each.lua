@@ -126,8 +126,9 @@ local function collect(t, run, call, item)
   if ok == nil and why ~= nil then
     t:abort(why)
   end
-  local has_own_id = call.options.id and not item.is_taken
-  keys.name_puts(t, op_count, has_own_id and item.id or item.index)
+  -- Two items can have one id, so the index must count. An id counts too, so that items that change places do not swap their keys.
+  local own_id = call.options.id and item.id
+  keys.name_puts(t, op_count, item.index, own_id)
 end
 
 --- Items that begin ---------------------------------------------------------------------------------------------------
