@@ -138,6 +138,22 @@ describe("a group's signal for a run that does not exist", function()
     end)
   end)
 
+  for _, starting in ipairs({
+    "node:txn(function(t) t:start(flow, order.run, { timeout = 1 }) t:ack(entry) end)",
+    "flow:start(order.run, { timeout = 1 })",
+  }) do
+    it("reaches a run that a lagging group starts, unless the entry of that start is over an hour newer: " .. starting, function()
+      local STARTER = 'log:on("Order", function(order, entry) while is_slow do holt.sleep(600) end assert(%s) end, { group = "parcels" })'
+      simulate(GROUP .. STARTER:format(starting), {}, function(s)
+        s:eval("n1", "is_slow = true assert(log:emit('Order', { run = 'timely' })) scan('timely') scan('reused')")
+        s:run(3700)
+        s:eval("n1", "assert(log:emit('Order', { run = 'reused' })) is_slow = false")
+        s:run(600)
+        assert.same({ "seen", "" }, { result(s, "timely"), result(s, "reused") })
+      end)
+    end)
+  end
+
   it("is dropped by a run that starts over an hour later or never waits, and expires after a week", function()
     simulate(GROUP, {}, function(s)
       s:eval("n1", "scan('late') scan('brief') scan('never')")

@@ -44,6 +44,20 @@ function M.current()
   return nil
 end
 
+---The time of an entry that a member's handler is working on.
+---@param member holt.GroupMember
+---@param entry? holt.Entry By default the oldest one.
+---@return number time Infinite for any other entry.
+function M.entry_time(member, entry)
+  local time = math.huge
+  for _, item in ipairs(assert(member.items)) do
+    if not entry or item.entry == entry then
+      time = math.min(time, item.time)
+    end
+  end
+  return time
+end
+
 ---@param id string Of a group.
 ---@return string
 function M.name_of(id)

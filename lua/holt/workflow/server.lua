@@ -69,7 +69,7 @@ function M.later.start(asker, request)
   local given = spans.checked(request.trace)
   local _ <close> = given and trace.suppress() -- The client has made the span.
   local start = once(workflow, request, function(t)
-    return workflow.internal.start(workflow, t, request.run, (store.unpack(request.value)), request.options, given)
+    return workflow.internal.start(workflow, t, request.run, (store.unpack(request.value)), request.options, given, request.written)
   end)
   local _, is_new = must(asker.node:txn(start, { optimistic = true, timeout = request.timeout }))
   return is_new

@@ -144,14 +144,7 @@ end
 ---@param opts? holt.SignalOptions
 ---@return boolean is_first The group must begin to feed the workflow. Never true for `log:once`, which leaves no member to answer.
 local function date_for_group(self, member, message, opts)
-  local entry = opts and opts.entry
-  local time = math.huge
-  for _, item in ipairs(assert(member.items)) do
-    if not entry or item.entry == entry then
-      time = math.min(time, item.time)
-    end
-  end
-  M.date(self.node, message, time, member.handler.signals_wait)
+  M.date(self.node, message, feeds.entry_time(member, opts and opts.entry), member.handler.signals_wait)
   if member.fed[self.name] or member.handler.is_once then
     return false
   end

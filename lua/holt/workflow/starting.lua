@@ -2,6 +2,7 @@
 -- @module holt.workflow.starting
 local checks = require("holt.workflow.checks")
 local clock = require("holt.cluster.clock")
+local feeds = require("holt.journal.feeds")
 local keys = require("holt.workflow.store.keys")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
@@ -23,12 +24,15 @@ local NEW_ID_MAX = checks.NEW_ID_MAX
 ---@param what string
 ---@param id any
 ---@param input any
+---@param entry? holt.Entry The option of t:start.
 ---@return holt.workflow.Head|nil head The caller sets `started`.
 ---@return holt.Error? err
-local function new_head(self, what, id, input)
+local function new_head(self, what, id, input, entry)
   checks.name(what, "an id", id, NEW_ID_MAX)
   local bytes, err = store.pack(input)
-  return bytes and { input = bytes, started = 0, version = self.version }, err
+  local member = feeds.current()
+  local entry_time = member and feeds.entry_time(member, entry)
+  return bytes and { input = bytes, started = 0, version = self.version, entry_time = entry_time }, err
 end
 
 ---@param ok boolean|nil
@@ -62,7 +66,8 @@ local function commit(self, id, head, opts)
   if producer.needs_member(self, "write") then
     local of_run = tables.merged(opts)
     of_run.timeout = nil
-    local request = { run = id, value = head.input, version = self.version, options = of_run, timeout = opts.timeout, trace = head.trace }
+    local request = { run = id, value = head.input, version = self.version, options = of_run, timeout = opts.timeout, trace = head.trace,
+      written = head.entry_time }
     return producer.write(self, "start", request)
   end
   local timeout = clock.await(self.node, opts.timeout)
@@ -143,16 +148,18 @@ end
 ---@param input any
 ---@param opts holt.StartOptions|{ entry?: holt.Entry }|nil
 ---@param parent string|nil A trace context.
+---@param entry_time? number That of the head, if a client's group asks for the start.
 ---@return boolean
-function Workflow.internal.start(self, t, id, input, opts, parent)
-  local head, err = new_head(self, "t:start", id, input)
+function Workflow.internal.start(self, t, id, input, opts, parent, entry_time)
   opts = checks.start_options("t:start", opts, false)
+  local head, err = new_head(self, "t:start", id, input, opts.entry)
   if not head then
     return t:abort(err) --[[@as any]]
   elseif store.exists(t, self.store, id) then
     return false
   end
   head.started = clock.now(self.node)
+  head.entry_time = head.entry_time or entry_time
   head.trace = spans.start_in(t, parent, self.name, id, opts.tenant)
   if opts.key_seed then
     head.seed = keys.seed_of_option(self.store.name, opts.key_seed)

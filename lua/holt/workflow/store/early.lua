@@ -16,6 +16,9 @@ local START_WITHIN = 3600 -- Seconds. A run that starts later is taken for anoth
 local FULL = "run '%s' of workflow '%s' does not exist, and %d signals or %d KiB wait for it already; start the run, or skip the entry"
 local NONE = {}
 
+---@class holt.workflow.Head
+---@field entry_time? number The time of the entry for which a group has started the run. That handler may lag behind the one that signals.
+
 ---@class holt.workflow.EarlySignal: holt.workflow.Signal
 ---@field id? string
 
@@ -57,7 +60,8 @@ end
 ---@return table changes As for `writes.change_head`.
 ---@return integer dropped The number of signals that came too long before the run.
 function M.merge(head, list)
-  local timely = lists.filter(list, function(signal) return head.started <= signal.at + START_WITHIN end)
+  local started = math.min(head.started, head.entry_time or math.huge)
+  local timely = lists.filter(list, function(signal) return started <= signal.at + START_WITHIN end)
   local known = lists.set(head.signal_ids or NONE)
   local inbox = {}
   local early_ids = {}

@@ -24,7 +24,7 @@ local REFUSALS = { denied = true, not_found = true, invalid = true, limit = true
 ---@field signal? string
 ---@field value? string The input, or the value of the signal, packed.
 ---@field options? table
----@field written? number This field and the next one: see holt.workflow.Message.
+---@field written? number This field and the next one: see holt.workflow.Message. Of a start: the `entry_time` of its head.
 ---@field waits? boolean
 ---@field trace? string The context of the client's span.
 
