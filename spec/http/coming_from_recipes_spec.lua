@@ -78,6 +78,50 @@ print(percent_of("py"))]] },
     end
     reader:type([[holt eval 'assert(node:map("progress"):ttl_of("py") and node:map("progress"):ttl_of("js"))']])
   end)
+
+  it("report the status of a job, and a failure without a reason", function()
+    for _, block in ipairs(pages.blocks("docs/use/languages.md")) do
+      if block.file == "status.py" or block.file == "status.mjs" then
+        reader:save(block)
+      end
+    end
+    local python = start { "python3", "-c", [[
+import datetime, holt
+from status import status_of, words
+words.configure(keep=600, attempts=1)
+words.put("later", id="later", delay=3600)
+handlers = {"good": lambda job: 5, "bad": lambda job: job.nack(), "odd": lambda job: datetime.datetime.now()}
+words.work(lambda job: handlers[job.id](job))
+for name in handlers:
+    try:
+        words.result(words.put(name, id=name), wait=600)
+    except holt.HoltError as error:
+        print(error.message.split(";")[0])
+print(*[status_of(name)["state"] for name in ("later", "good", "bad", "odd", "absent")], status_of("good")["result"])]] }
+    local failure, states = "job 'bad' of queue 'words' has failed: no reason was given\n", "pending done failed done unknown 5"
+    local loss = "job 'odd' of queue 'words' is done, but the result was not kept: it has an object of type datetime\n"
+    assert.equal(0, (python:wait(TIMEOUT)), python:output())
+    assert.equal(failure .. loss .. states, python:output("stdout"))
+    local node = start { "node", "--input-type=module", "--eval", reader:adapt [[
+      import { connect } from "holt";
+      import { statusOf } from "./status.mjs";
+      await connect("http://127.0.0.1:8080").queue("words").result("bad").catch((error) => console.log(error.message));
+      const found = await Promise.all(["later", "good", "bad", "odd", "absent"].map(statusOf));
+      console.log(...found.map((status) => status.state), found[1].result);]] }
+    assert.equal(0, (node:wait(TIMEOUT)), node:output())
+    assert.equal(failure .. states, node:output("stdout"))
+  end)
+
+  it("tell a handler in Node to await a promise in its result", function()
+    local node = start { "node", "--input-type=module", "--eval", reader:adapt [[
+      import { connect } from "holt";
+      const queue = connect("http://127.0.0.1:8080").queue("hasty", { keep: 600 });
+      const worker = queue.work(() => ({ mail: Promise.resolve(1) }));
+      await queue.result(await queue.put(1), { wait: 600 });
+      await worker.close();]] }
+    assert.equal(0, (node:wait(TIMEOUT)), node:output())
+    assert.matches("type Promise .*; await it", node:output())
+  end)
 end)
 
 describe("the tables for BullMQ, Celery and RQ", function()
@@ -88,7 +132,7 @@ describe("the tables for BullMQ, Celery and RQ", function()
     local calls = {}
     for cell in files.read(path):gmatch("([^|\n]*)|\n") do
       for variable, name in cell:gmatch("`(%l+)%.([%w_]+)[`(]") do
-        if name ~= "id" and name ~= "signal" then -- These are fields of a job.
+        if name ~= "id" and name ~= "signal" and name ~= "body" then -- These are fields of a job.
           table.insert(calls, assert(CLASSES[variable], variable) .. "." .. name)
         end
       end

@@ -568,6 +568,34 @@ describe("the library for Node", function()
     assert.equal(0, (program:wait()))
     assert.matches("^invalid [^\n]*'tennant'.*\ninvalid [^\n]*not 'a'.*\ninvalid [^\n]*not 30; there are: wait", program:output())
   end)
+
+  it("names the mend for a job's name, a time in milliseconds, and a Date as a duration", function()
+    local program = languages.program { "node", "--input-type=module", "--eval", ([=[
+      import { connect } from "./examples/languages/node/holt.mjs";
+      const queue = connect("http://127.0.0.1:%d", { timeout: 0 }).queue("mail");
+      for (const given of [["welcome", {}, { delay: 5 }], [1, { at: 1800000000000 }], [1, { expires: new Date() }]]) {
+        await queue.put(...given).catch((error) => console.log(error.code, error.message.split("; ")[1]));
+      }]=]):format(test.free_port()) }
+    assert.equal(0, (program:wait()))
+    assert.equal("invalid a job has no name, so put that into the body\ninvalid for milliseconds, write new Date(1800000000000)\n"
+      .. "invalid give a Date as `expires_at`", program:output())
+  end)
+end)
+
+describe("the library for Python", function()
+  it("names the mend for a datetime as a duration, a timedelta as a time, and an id that was not awaited", function()
+    local program = languages.program { "python3", "-c", ([[
+import asyncio, datetime, holt
+queue = holt.connect("http://127.0.0.1:%d", timeout=0, default=str).queue("mail")
+for options in {"expires": datetime.datetime.now()}, {"at": datetime.timedelta(1)}, {"id": asyncio.sleep(0)}:
+    try:
+        queue.put(1, **options)
+    except holt.HoltError as error:
+        print(error.code, error.message.split("; ")[1])]]):format(test.free_port()), env = { PYTHONPATH = languages.python_path() } }
+    assert.equal(0, (program:wait()), program:output())
+    assert.equal("invalid give a datetime as `expires_at`\ninvalid add that to datetime.now(timezone.utc)\ninvalid await it",
+      program:output("stdout"))
+  end)
 end)
 
 describe("docs/use/languages.md", function()

@@ -68,9 +68,9 @@ export class Queue {
     name: string;
     /**
      * Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again.
-     * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
+     * @param {unknown} body @param {PutOptions} [options] @param {...never} surplus @returns {Promise<string>}
      */
-    put(body: unknown, options?: PutOptions): Promise<string>;
+    put(body: unknown, options?: PutOptions, ...surplus: never[]): Promise<string>;
     /**
      * Put up to 1,000 jobs, all or none. Each has `body`, and the options of `put`. Its receipt says whether it was a duplicate.
      * @param {readonly NewJob[]} jobs @returns {Promise<Receipt[]>}

@@ -793,7 +793,8 @@ function warnOfLoss(value, log, details) {
   const kinds = warnedKinds.get(log) ?? /* @__PURE__ */ new Set();
   if (kinds.has(kind)) return;
   warnedKinds.set(log, kinds.add(kind));
-  warn(log, `a value of type ${kind} is sent as JSON.stringify writes it, which loses content; convert it to plain data`, details);
+  const advice = isPromise(value) ? "await it" : "convert it to plain data";
+  warn(log, `a value of type ${kind} is sent as JSON.stringify writes it, which loses content; ${advice}`, details);
 }
 function refusePromiseOrError(value) {
   if (isPromise(value)) throw new HoltError("invalid", "holt cannot carry a promise; await it");
@@ -895,6 +896,8 @@ import { setTimeout as sleep2 } from "node:timers/promises";
 import { inspect as inspect4, types as types3 } from "node:util";
 var IDS = /* @__PURE__ */ new Set(["id", "job", "key", "run", "signal_id", "tenant"]);
 var TIMES = /* @__PURE__ */ new Set(["at", "before", "expires_at", "since"]);
+var TIME_OF_DURATION = /* @__PURE__ */ new Map([["delay", "at"], ["expires", "expires_at"]]);
+var JOB_TIME_MAX = 1e11;
 function textOf(name, id) {
   if (typeof id === "bigint" || Number.isSafeInteger(id)) return String(id);
   if (id == null || typeof id === "number" || typeof id === "boolean") {
@@ -906,6 +909,13 @@ function textOf(name, id) {
 function convert(name, value) {
   if (value == null) return value;
   if (IDS.has(name)) return textOf(name, value);
+  if (TIME_OF_DURATION.has(name) && types3.isDate(value)) {
+    throw new HoltError("invalid", `\`${name}\` is a number of seconds; give a Date as \`${TIME_OF_DURATION.get(name)}\``);
+  }
+  const isJobTime = name === "at" || name === "expires_at";
+  if (isJobTime && typeof value === "number" && value > JOB_TIME_MAX) {
+    throw new HoltError("invalid", `\`${name}\` is a Date or seconds since 1970, not ${value}; for milliseconds, write new Date(${value})`);
+  }
   if (!TIMES.has(name) || !types3.isDate(value)) return value;
   if (Number.isNaN(value.getTime())) throw new HoltError("invalid", `\`${name}\` is an invalid Date`);
   return value.getTime() / 1e3;
@@ -2230,9 +2240,10 @@ var Queue = class {
   }
   /**
    * Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again.
-   * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
+   * @param {unknown} body @param {PutOptions} [options] @param {...never} surplus @returns {Promise<string>}
    */
-  async put(body, options = {}) {
+  async put(body, options = {}, ...surplus) {
+    if (surplus.length > 0) throw new HoltError("invalid", "put takes a body and options; a job has no name, so put that into the body");
     checkOptions(options, PUT_OPTIONS);
     const [receipt] = await this.#enqueue([apiFields({ ...options, body })], { isAlone: false });
     return receipt.id;
@@ -2266,7 +2277,7 @@ var Queue = class {
       if (found.state === "done") return found.result ?? null;
       if (found.state === "failed") {
         const details = { reason: found.reason, mayHaveRun: found.may_have_run === true };
-        throw Object.assign(new HoltError("failed", `${job} has failed: ${found.error}`), details);
+        throw Object.assign(new HoltError("failed", `${job} has failed: ${found.error ?? "no reason was given"}`), details);
       }
       if (found.state === "unknown") {
         const why = found.keep ? `none with this id has ended in the last ${found.keep} s` : "the queue keeps no results: it has no option `keep`";

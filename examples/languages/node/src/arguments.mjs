@@ -9,6 +9,8 @@ import { HoltError } from "./errors.mjs";
 
 const IDS = new Set(["id", "job", "key", "run", "signal_id", "tenant"]);
 const TIMES = new Set(["at", "before", "expires_at", "since"]);
+const TIME_OF_DURATION = new Map([["delay", "at"], ["expires", "expires_at"]]);
+const JOB_TIME_MAX = 1e11; // The API's limit. Date.now() is far above it.
 
 /**
  * An integer must not travel as one: to the API it is the number of a job, which is another job than the one with this id.
@@ -27,6 +29,13 @@ export function textOf(name, id) {
 function convert(name, value) {
   if (value == null) return value;
   if (IDS.has(name)) return textOf(name, value);
+  if (TIME_OF_DURATION.has(name) && types.isDate(value)) {
+    throw new HoltError("invalid", `\`${name}\` is a number of seconds; give a Date as \`${TIME_OF_DURATION.get(name)}\``);
+  }
+  const isJobTime = name === "at" || name === "expires_at";
+  if (isJobTime && typeof value === "number" && value > JOB_TIME_MAX) {
+    throw new HoltError("invalid", `\`${name}\` is a Date or seconds since 1970, not ${value}; for milliseconds, write new Date(${value})`);
+  }
   if (!TIMES.has(name) || !types.isDate(value)) return value;
   if (Number.isNaN(value.getTime())) throw new HoltError("invalid", `\`${name}\` is an invalid Date`);
   return value.getTime() / 1000;

@@ -68,7 +68,8 @@ export function warnOfLoss(value, log, details) {
   const kinds = warnedKinds.get(log) ?? new Set();
   if (kinds.has(kind)) return;
   warnedKinds.set(log, kinds.add(kind));
-  warn(log, `a value of type ${kind} is sent as JSON.stringify writes it, which loses content; convert it to plain data`, details);
+  const advice = isPromise(value) ? "await it" : "convert it to plain data";
+  warn(log, `a value of type ${kind} is sent as JSON.stringify writes it, which loses content; ${advice}`, details);
 }
 
 /** @param {unknown} value An argument, or a part of one. */

@@ -62,9 +62,10 @@ export class Queue {
 
   /**
    * Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again.
-   * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
+   * @param {unknown} body @param {PutOptions} [options] @param {...never} surplus @returns {Promise<string>}
    */
-  async put(body, options = {}) {
+  async put(body, options = {}, ...surplus) {
+    if (surplus.length > 0) throw new HoltError("invalid", "put takes a body and options; a job has no name, so put that into the body");
     checkOptions(options, PUT_OPTIONS);
     const [receipt] = await this.#enqueue([apiFields({ ...options, body })], { isAlone: false });
     return receipt.id;
@@ -100,7 +101,7 @@ export class Queue {
       if (found.state === "done") return found.result ?? null;
       if (found.state === "failed") {
         const details = { reason: found.reason, mayHaveRun: found.may_have_run === true };
-        throw Object.assign(new HoltError("failed", `${job} has failed: ${found.error}`), details);
+        throw Object.assign(new HoltError("failed", `${job} has failed: ${found.error ?? "no reason was given"}`), details);
       }
       if (found.state === "unknown") {
         const why = found.keep

@@ -1,6 +1,6 @@
 """The ids and times that applications have, in the forms that the API takes."""
 
-from collections.abc import Mapping
+from collections.abc import Awaitable, Mapping
 from datetime import datetime, timedelta
 from numbers import Integral
 from typing import Any, overload
@@ -15,6 +15,7 @@ Time = float | datetime
 _IDS = {"id", "job", "key", "run", "signal_id", "tenant"}
 _TIMES = {"at", "before", "expires_at", "since"}
 _DURATIONS = {"delay", "expires", "remember", "seconds"}
+_TIME_OF_DURATION = {"delay": "at", "expires": "expires_at"}
 
 
 def text_of(name: str, id: Id) -> str:
@@ -25,7 +26,8 @@ def text_of(name: str, id: Id) -> str:
         return str(id)
     if isinstance(id, Integral) and not isinstance(id, bool):
         return str(int(id))
-    raise RefusedValue("invalid", f"`{name}` is a text, an integer or a UUID, not {id!r}")
+    advice = "; await it" if isinstance(id, Awaitable) else ""
+    raise RefusedValue("invalid", f"`{name}` is a text, an integer or a UUID, not {id!r}{advice}")
 
 
 @overload
@@ -37,6 +39,8 @@ def seconds_of(duration: Duration | None) -> float | None:
 
 
 def _timestamp_of(name: str, time: Time) -> float:
+    if isinstance(time, timedelta):
+        raise RefusedValue("invalid", f"`{name}` is a time, not a timedelta; add that to datetime.now(timezone.utc)")
     if not isinstance(time, datetime):
         return time
     if time.utcoffset() is None:
@@ -50,6 +54,8 @@ def _convert(name: str, value: Any) -> Any:
         return text_of(name, value)
     if name in _TIMES:
         return _timestamp_of(name, value)
+    if name in _TIME_OF_DURATION and isinstance(value, datetime):
+        raise RefusedValue("invalid", f"`{name}` is seconds or a timedelta; give a datetime as `{_TIME_OF_DURATION[name]}`")
     return seconds_of(value) if name in _DURATIONS else value
 
 

@@ -211,7 +211,7 @@ class AsyncQueue(_Queue["AsyncClient"]):
             if found["state"] == "done":
                 return found.get("result")
             if found["state"] == "failed":
-                error = HoltError("failed", f"{job} has failed: {found.get('error')}")
+                error = HoltError("failed", f"{job} has failed: {found.get('error', 'no reason was given')}")
                 error.reason = found.get("reason")
                 error.may_have_run = found.get("may_have_run") is True
                 raise error

@@ -251,7 +251,8 @@ class Worker:
         except Exception as refusal:
             if holds_unstarted(result):
                 return self._fail(job, "the handler has returned coroutines that have not run; await them, as with asyncio.gather")
-            return self._without_result(lease, refusal.message if isinstance(refusal, RefusedValue) else describe(refusal))
+            why = refusal.message if isinstance(refusal, RefusedValue) else describe(refusal)
+            return self._without_result(lease, why.removeprefix("`results` cannot be sent: "))  # The program knows no such field.
 
     def _without_result(self, lease: _Lease, why: str) -> Step:
         """The job is done, because a failure would repeat or undo its work. Those who ask for its result are told why there is none."""
