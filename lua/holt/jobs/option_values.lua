@@ -12,7 +12,7 @@ local SLACK = core.constants.job.rate_slack_ms / 1000
 local NAME_MAX, RATE_MAX = 255, 0xFFFFFFFF
 local TAGGED_VERSION = 8 -- The options from this version on share one operation: see runtime/objects/jobs/format/forms.c.
 local TAGGED_PAGE = 1
-local DIGESTS_BYTES = 44 -- HOLT_DIGESTS_BYTES, of one page
+local DIGESTS_BYTES = core.constants.job.digests_bytes -- The checksums of one page of options.
 
 ---By the names that the options have in C. Times are milliseconds, and rates are jobs in a thousand seconds. False removes an option.
 ---@alias holt.QueueValues table<string, any>

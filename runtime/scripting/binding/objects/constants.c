@@ -25,6 +25,7 @@ static const struct {
     {"condition", "not_dead", HOLT_IF_NOT_DEAD},
     {"condition", "no_job", HOLT_IF_NO_JOB},
     {"condition", "held", HOLT_IF_HELD},
+    {"job", "digests_bytes", HOLT_DIGESTS_BYTES},
     {"job", "none", (int)HOLT_JOB_NONE},
     {"job", "option_pages", HOLT_PAGES},
     {"job", "rate_slack_ms", HOLT_RATE_SLACK_MS},
