@@ -46,6 +46,14 @@ describe("the recipes for BullMQ, Celery and RQ", function()
     end)
   end
 
+  it("leave no worker behind when the parent of the pool is killed", function()
+    -- `cat` ends only when no process holds the pipe, which the children inherit.
+    local pool = start { "bash", "-c", "{ python3 pool.py & read -r; kill -KILL $!; } | cat", input = true }
+    pool:wait_output("has succeeded", TIMEOUT)
+    pool:close_input()
+    assert.equal(0, (pool:wait(TIMEOUT)), pool:output())
+  end)
+
   it("report the progress of a job in a map, whose entry expires", function()
     for _, block in ipairs(pages.blocks("docs/use/languages.md")) do
       if block.file == "progress.py" or block.file == "progress.mjs" then
