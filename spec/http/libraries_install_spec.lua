@@ -17,11 +17,14 @@ local MAKE_REPOSITORY = [[
   git add -A
   git -c user.name=spec -c user.email=spec@example.com commit -qm holt]]
 
--- The environments share one pip, since most of the time would go into copies of it.
+-- The environments use the system's pip if there is one, or else share one, since most of the time would go into copies of it.
 local MAKE_VENV = [[
-  [ -d "$WORK/pip" ] || /usr/bin/python3 -m venv "$WORK/pip"
   /usr/bin/python3 -m venv --system-site-packages --without-pip venv
-  pip="$WORK/pip/bin/pip --python venv/bin/python"
+  pip="venv/bin/python -m pip"
+  if ! venv/bin/python -c 'import pip' 2>/dev/null; then
+    [ -d "$WORK/pip" ] || /usr/bin/python3 -m venv "$WORK/pip"
+    pip="$WORK/pip/bin/pip --python venv/bin/python"
+  fi
 ]]
 
 describe("in an empty folder,", function()
@@ -90,7 +93,8 @@ describe("in an empty folder,", function()
 
       with_tool("build/tools/linters/node_modules/.bin/tsc", "has types for CommonJS and for ES modules", function()
         run_in(name, [[cp typed.mts typed.cts
-          "$TOP/build/tools/linters/node_modules/.bin/tsc" --noEmit --strict --target es2022 --module node16 typed.cts typed.mts]])
+          "$TOP/build/tools/linters/node_modules/.bin/tsc" --noEmit --strict --skipDefaultLibCheck --target es2022 --module node16 \
+            typed.cts typed.mts]])
       end)
 
       with_tool("build/tools/jest/node_modules/.bin/jest", "runs a job under Jest's defaults", function()
