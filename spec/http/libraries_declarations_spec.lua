@@ -1,4 +1,4 @@
--- The options that a program in Python or Node declares, at a member that forgets them, refuses them or loses an answer.
+-- Programs in Python and Node at a member that forgets or refuses the options that they declare, loses an answer, or has a full state.
 -- Tags: http server
 local languages = require("spec.helper.languages")
 local test = require("holt.test")
@@ -8,7 +8,7 @@ local TIMEOUT = 3 * require("holt.test.waiting").timeout
 -- With the argument "full" the member refuses declarations. It carries out the first cancel, and answers as if it did not know.
 local MEMBER = [[
   local holt = require("holt")
-  node = holt.node { cluster = { members = 1 }, data = false }
+  node = holt.node { cluster = { members = 1, max_state_bytes = 1024 * 1024 }, data = false }
   verbs, is_full = {}, arg[2] == "full"
   node:http { listen = "127.0.0.1:" .. arg[1], api = true }:before(function(request)
     local verb = request.path:match("[^/]*$")
@@ -21,6 +21,21 @@ local MEMBER = [[
   end)
 ]]
 
+-- It stores a dead letter, two delayed jobs and two entries, and then fills the state.
+local FILL = [[
+  local mail, seats, filler = node:queue("mail"), node:map("seats"), node:map("filler")
+  assert(mail:put(1, { id = "dead" }))
+  assert(assert(mail:reserve()):fail("declined"))
+  assert(mail:put(2, { id = "early", delay = 3600 }))
+  assert(mail:put(3, { id = "late", delay = 3600 }))
+  assert(seats:set("1A", 1))
+  assert(seats:set("1B", 2))
+  local key = 0
+  for _, size in ipairs { 100000, 5000, 200, 1 } do
+    repeat key = key + 1 until not filler:set(key, ("x"):rep(size))
+  end
+]]
+
 local LIBRARIES = {
   Python = {
     command = { "python3", "-c" },
@@ -28,6 +43,10 @@ local LIBRARIES = {
     work = [[client.queue("mail", attempts=3, keep=60).work(lambda job: "sent").wait()]],
     handles = [[for i in range(5): client.queue("mail", attempts=3).put(i)]],
     cancel = "try: client.queue('mail').cancel('lost')\nexcept holt.HoltError as error: print(error.code)",
+    steer = [[
+mail, seats = client.queue("mail"), client.map("seats")
+print(*map(int, [seats.remove("1A"), seats.remove("1A"), seats.remove("1B", revision=seats.entry("1B")["revision"]),
+  mail.promote("early"), mail.retry("dead"), mail.cancel("late")]))]],
   },
   Node = {
     command = { "node", "--input-type=module", "-e" },
@@ -35,6 +54,9 @@ local LIBRARIES = {
     work = [[client.queue("mail", { attempts: 3, keep: 60 }).work(() => "sent");]],
     handles = [[for (let i = 0; i < 5; i++) await client.queue("mail", { attempts: 3 }).put(i);]],
     cancel = [[await client.queue("mail").cancel("lost").catch((error) => console.log(error.code));]],
+    steer = [[const mail = client.queue("mail"), seats = client.map("seats"), { revision } = await seats.entry("1B");
+      console.log([await seats.remove("1A"), await seats.remove("1A"), await seats.remove("1B", { revision }),
+        await mail.promote("early"), await mail.retry("dead"), await mail.cancel("late")].map(Number).join(" "));]],
   },
 }
 
@@ -84,6 +106,16 @@ for name, library in pairs(LIBRARIES) do
       start_member()
       assert.equal(0, (start("handles"):wait(TIMEOUT)))
       assert.same({ "declare", "jobs", "jobs", "jobs", "jobs", "jobs" }, member:eval("verbs"))
+    end)
+
+    it("removes entries, and promotes, retries and cancels jobs, while the state is full", function()
+      start_member()
+      member:eval(FILL)
+      local program = start("steer")
+      assert.equal(0, (program:wait(TIMEOUT)), program:output())
+      assert.equal("1 0 1 1 1 1", program:output("stdout"))
+      local counts = member:eval("node:queue('mail'):counts()")
+      assert.same({ 2, 0, 0 }, { counts.ready, counts.delayed, counts.dead })
     end)
 
     it("does not say that there was no job when the answer to its cancel is lost", function()

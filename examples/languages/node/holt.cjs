@@ -1748,7 +1748,7 @@ var WATCH_PAUSE = 0.2;
 var WATCH_WAIT = 5;
 var WATCH_MAX = 1e4;
 var LEAVING = 10;
-var CONTACT_LOST = new Error("It ends a reserve that must not reach a member before the options of the queue do.");
+var CONTACT_LOST = new Error("contact lost");
 function newLease(text, visibility, began) {
   return { text, id: text, visibility, timeout: void 0, began, renewed: began, due: Infinity, isRenewing: false, hasResult: false };
 }
@@ -1761,7 +1761,7 @@ var Keeper = class {
   /** @type {Declaration | undefined} */
   #declaration;
   #outageCount = 0;
-  // At the last declaration.
+  // The count of \`#members\` when the options were last declared.
   #lost;
   #batches = new Batches();
   /** @type {Map<string, Lease>} */
@@ -1875,7 +1875,10 @@ var Keeper = class {
     }
     this.#isTaking = false;
   }
-  /** A member without a data directory forgets the options at a restart, so they follow each outage. @param {Declaration} declaration */
+  /**
+   * A member without a data directory forgets the queue's options at a restart, so they are sent again after each outage.
+   * @param {Declaration} declaration
+   */
   async #declare(declaration) {
     if (this.#outageCount !== this.#members.outageCount) declaration.renew();
     await declaration.store(this.#members, this.#goesOn);
@@ -2473,7 +2476,7 @@ var Queue = class {
     await this.#request(method, verb, fields);
   }
   /**
-   * All puts of a queue wait in one line. A call that `isAlone` shares its request with no other.
+   * Hand jobs to the batcher, which keeps a queue's puts in order. A call that `isAlone` shares its request with no other.
    * @param {Record<string, any>[]} given @param {{ isAlone: boolean }} options @returns {Promise<Receipt[]>}
    */
   async #enqueue(given, { isAlone }) {
@@ -2578,7 +2581,12 @@ var SharedMap = class {
    */
   async remove(key, options = {}) {
     checkOptions(options, ["revision"]);
-    return !(await this.#ask("DELETE", key, conditionOf(options))).was_absent;
+    const condition = conditionOf(options);
+    const answer = await this.#ask("DELETE", key, condition, { goesOn: ({ code }) => code !== "full" }).catch((error) => {
+      if (error.code !== "full") throw error;
+      return this.#ask("DELETE", key, condition, { once: false, goesOn: ({ code }) => code !== "unknown" });
+    });
+    return !answer.was_absent;
   }
   /**
    * A snapshot of entries in the order of their keys, by default 100. For the next page, pass the last key as `after`.
@@ -2596,11 +2604,11 @@ var SharedMap = class {
   }
   /**
    * The key goes into the query, since clients and proxies change a path with such parts as "..".
-   * @param {string} method @param {MapKey} key @param {object} fields
+   * @param {string} method @param {MapKey} key @param {object} fields @param {{ once?: boolean, goesOn?: GoesOn }} [options]
    */
-  #ask(method, key, fields) {
+  #ask(method, key, fields, options) {
     checkMapKey(key);
-    return this.client.request(method, `${pathOf("map", this.name)}/entry?${encodeQuery({ key })}`, fields);
+    return this.client.request(method, `${pathOf("map", this.name)}/entry?${encodeQuery({ key })}`, fields, options);
   }
 };
 

@@ -13,7 +13,7 @@ const TIME_OF_DURATION = new Map([["delay", "at"], ["expires", "expires_at"]]);
 const JOB_TIME_MAX = 1e11; // The API's limit. Date.now() is far above it.
 
 /**
- * An integer must not travel as one: to the API it is the number of a job, which is another job than the one with this id.
+ * An integer is sent as its digits, because the API takes an integer for a job's number, which may belong to a different job.
  * @param {string} name @param {Id} id @returns {string}
  */
 export function textOf(name, id) {

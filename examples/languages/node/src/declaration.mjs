@@ -1,10 +1,10 @@
-// The options that a program names for a queue, and their way to the cluster.
+// Stores in the cluster the options that a program declares for a queue.
 import { hostname } from "node:os";
 import { HoltError } from "./errors.mjs";
 import { now } from "./time.mjs";
 /** @import { GoesOn, Members } from "./members.mjs" */
 
-const RETRY_PAUSE = 2; // After a refusal that only an operator can end.
+const RETRY_PAUSE = 2; // Seconds until a declaration that was refused with `full` or `wrong_version` is sent again.
 
 /**
  * @typedef {{ visibility?: number, timeout?: number, attempts?: number, backoff?: number | { min?: number, max?: number }, dead?: string,
@@ -17,9 +17,10 @@ export const QUEUE_OPTIONS = [
   "visibility", "timeout", "attempts", "backoff", "dead", "rate", "concurrency", "max_jobs", "remember", "keep", "per_tenant",
 ];
 
-/** The fields of the request. @param {QueueOptions} options */
+/** The fields of a request to `declare`. @param {QueueOptions} options */
 export const declarationOf = (options) => ({ options, by: hostname().slice(0, 64) });
 
+/** The declared options of one queue, and when to send them next. */
 export class Declaration {
   #path;
   #warn;

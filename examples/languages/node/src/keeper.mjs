@@ -17,7 +17,8 @@ const WATCH_PAUSE = 0.2; // A job that has run so long is watched for a cancel; 
 const WATCH_WAIT = 5;
 const WATCH_MAX = 10000;
 const LEAVING = 10; // the most that a stop waits for the cluster, after `drain`
-const CONTACT_LOST = new Error("It ends a reserve that must not reach a member before the options of the queue do.");
+// Aborts a reserve when all members have failed, so that the worker declares the queue's options again before it takes a job.
+const CONTACT_LOST = new Error("contact lost");
 
 /**
  * @typedef {{ text: string, id: string, visibility: number, timeout?: number, began: number, renewed: number, due: number,
@@ -45,7 +46,7 @@ class Keeper {
   #members;
   /** @type {Declaration | undefined} */
   #declaration;
-  #outageCount = 0; // At the last declaration.
+  #outageCount = 0; // The count of `#members` when the options were last declared.
   #lost;
   #batches = new Batches();
   /** @type {Map<string, Lease>} */
@@ -159,7 +160,10 @@ class Keeper {
     this.#isTaking = false;
   }
 
-  /** A member without a data directory forgets the options at a restart, so they follow each outage. @param {Declaration} declaration */
+  /**
+   * A member without a data directory forgets the queue's options at a restart, so they are sent again after each outage.
+   * @param {Declaration} declaration
+   */
   async #declare(declaration) {
     if (this.#outageCount !== this.#members.outageCount) declaration.renew();
     await declaration.store(this.#members, this.#goesOn);

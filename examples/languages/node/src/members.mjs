@@ -32,7 +32,7 @@ export function pathOf(kind, name) {
 const CONDITIONS = { PUT: ["If-Match", "If-None-Match"], DELETE: ["If-Match"] };
 
 /**
- * The headers among the fields, and the rest. Other operations would ignore such a header, so they get a field, which they refuse.
+ * Move the conditions of a map's write from its fields to headers. Other operations would ignore the header, but refuse the field.
  * @param {string} method @param {string} path @param {Record<string, any> | string} fields
  */
 export function splitConditions(method, path, fields) {

@@ -21,7 +21,7 @@ import { Worker } from "./worker.mjs";
 /** @import { GoesOn } from "./members.mjs" */
 
 const PUT_OPTIONS = ["id", "key", "tenant", "priority", "delay", "at", "expires", "expires_at", "remember"];
-const SHARED_MAX = 10000; // Declarations of one client. It bounds the memory of a program that opens ever new queues.
+const SHARED_MAX = 10000; // The most declarations that a client caches, in case a program keeps opening new queues.
 
 /**
  * @typedef {{ id?: Id, key?: Id, tenant?: Id, priority?: number, delay?: number, at?: Time, expires?: number, expires_at?: Time,
@@ -272,7 +272,7 @@ export class Queue {
   }
 
   /**
-   * All puts of a queue wait in one line. A call that `isAlone` shares its request with no other.
+   * Hand jobs to the batcher, which keeps a queue's puts in order. A call that `isAlone` shares its request with no other.
    * @param {Record<string, any>[]} given @param {{ isAlone: boolean }} options @returns {Promise<Receipt[]>}
    */
   async #enqueue(given, { isAlone }) {

@@ -4,6 +4,7 @@ import { encodeQuery } from "./encode.mjs";
 import { checkOptions, HoltError } from "./errors.mjs";
 import { pathOf } from "./members.mjs";
 /** @import { Client } from "./client.mjs" */
+/** @import { GoesOn } from "./members.mjs" */
 
 /** @typedef {string | Uint8Array} MapKey */
 /** @template [Value=any] @typedef {{ key: MapKey, value: Value, revision: number }} MapEntry */
@@ -85,7 +86,13 @@ export class SharedMap {
    */
   async remove(key, options = {}) {
     checkOptions(options, ["revision"]);
-    return !(await this.#ask("DELETE", key, conditionOf(options))).was_absent;
+    const condition = conditionOf(options);
+    const answer = await this.#ask("DELETE", key, condition, { goesOn: ({ code }) => code !== "full" }).catch((error) => {
+      if (error.code !== "full") throw error;
+      // A full state has no room for the Idempotency-Key. Without one, a repeat could remove a newer entry.
+      return this.#ask("DELETE", key, condition, { once: false, goesOn: ({ code }) => code !== "unknown" });
+    });
+    return !answer.was_absent;
   }
 
   /**
@@ -106,10 +113,10 @@ export class SharedMap {
 
   /**
    * The key goes into the query, since clients and proxies change a path with such parts as "..".
-   * @param {string} method @param {MapKey} key @param {object} fields
+   * @param {string} method @param {MapKey} key @param {object} fields @param {{ once?: boolean, goesOn?: GoesOn }} [options]
    */
-  #ask(method, key, fields) {
+  #ask(method, key, fields, options) {
     checkMapKey(key);
-    return this.client.request(method, `${pathOf("map", this.name)}/entry?${encodeQuery({ key })}`, fields);
+    return this.client.request(method, `${pathOf("map", this.name)}/entry?${encodeQuery({ key })}`, fields, options);
   }
 }

@@ -19,7 +19,7 @@ _TIME_OF_DURATION = {"delay": "at", "expires": "expires_at"}
 
 
 def text_of(name: str, id: Id) -> str:
-    """An integer must not travel as one: to the API it is the number of a job, which is another job than the one with this id."""
+    """An integer is sent as its digits, because the API takes an integer for a job's number, which may belong to a different job."""
     if isinstance(id, str | bytes):
         return id
     if isinstance(id, UUID):

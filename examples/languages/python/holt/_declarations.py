@@ -1,4 +1,4 @@
-"""The options that a program names for its queues, and their way to the cluster."""
+"""Stores in the cluster the options that a program declares for its queues."""
 
 import logging
 import math
@@ -14,8 +14,8 @@ from ._io import Io, now
 if TYPE_CHECKING:
     from ._members import GoesOn, Members
 
-_RETRY_PAUSE = 2.0  # After a refusal that only an operator can end.
-_SHARED_MAX = 10000  # It bounds the memory of a program that opens ever new queues.
+_RETRY_PAUSE = 2.0  # Seconds until a declaration that was refused with `full` or `wrong_version` is sent again.
+_SHARED_MAX = 10000  # The most declarations that a client caches, in case a program keeps opening new queues.
 
 _log = logging.getLogger("holt")
 
@@ -56,12 +56,12 @@ def api_options(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def declaration_of(options: dict[str, Any]) -> dict[str, Any]:
-    """The fields of the request."""
+    """The fields of a request to `declare`."""
     return {"options": options, "by": socket.gethostname()[:64]}
 
 
 class Declaration:
-    """Threads may store it at the same time, which does no harm."""
+    """The declared options of one queue, and when to send them next. It needs no lock, because sending them twice does no harm."""
 
     def __init__(self, queue: str, path: str, body: str) -> None:
         self._queue = queue

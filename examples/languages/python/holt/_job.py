@@ -54,6 +54,13 @@ def not_kept(why: str) -> Step:
     return Step("ack", result=_encode_text(why[:_PART_MAX]), result_field="not_kept")
 
 
+def _checked_delay(name: str, delay: Duration) -> float:
+    seconds = seconds_of(delay)
+    if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 <= seconds <= 365 * 86400:
+        raise HoltError("invalid", f"{name} takes seconds from 0 to a year, not {delay!r}")
+    return float(seconds)
+
+
 GIVE_BACK = Step("snooze", '"seconds":0')
 
 
@@ -81,19 +88,15 @@ class Job:
 
     def snooze(self, seconds: Duration) -> None:
         """When the handler has ended, the job waits so long and comes again. No attempt is spent."""
-        seconds = seconds_of(seconds)
-        if not isinstance(seconds, (int, float)) or not 0 <= seconds <= 365 * 86400:
-            raise HoltError("invalid", f"snooze takes seconds from 0 to a year, not {seconds!r}")
+        seconds = _checked_delay("snooze", seconds)
         self._outcome = Step("snooze", f'"seconds":{seconds}')
 
     def nack(self, *, error: object = None, delay: Duration | None = None) -> None:
         """When the handler has ended, this attempt has failed. The next one, if any is left, comes after `delay` or the queue's backoff."""
         step = Step("nack") if error is None else failure("nack", error, error)
         if delay is not None:
-            seconds = seconds_of(delay)
-            if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 <= seconds <= 365 * 86400:
-                raise HoltError("invalid", f"`delay` takes seconds from 0 to a year, not {delay!r}")
-            step = step._replace(fields=",".join(filter(None, [step.fields, f'"delay":{float(seconds)}'])))
+            seconds = _checked_delay("`delay`", delay)
+            step = step._replace(fields=",".join(filter(None, [step.fields, f'"delay":{seconds}'])))
         self._outcome = step
         self._fail_span("its handler has called nack" if error is None else error)
 

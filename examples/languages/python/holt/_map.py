@@ -7,7 +7,7 @@ from urllib.parse import quote
 from ._arguments import Duration, seconds_of
 from ._errors import HoltError
 from ._io import blocking
-from ._members import Members, path_of
+from ._members import GoesOn, Members, path_of
 from ._values import RefusedValue, pack_field
 
 if TYPE_CHECKING:
@@ -54,9 +54,10 @@ class _Map(Generic[_Client]):
         self.name = name
         self._path = path_of("map", name)
 
-    async def _ask(self, method: str, key: Key, fields: dict[str, Any]) -> Any:
+    async def _ask(self, method: str, key: Key, fields: dict[str, Any], *, once: bool = True, goes_on: GoesOn | None = None) -> Any:
         """The key goes into the query, since clients and proxies change a path with such parts as ".."."""
-        return await self.client._request(method, f"{self._path}/entry?key={quote(_checked_key(key), safe='')}", fields)
+        path = f"{self._path}/entry?key={quote(_checked_key(key), safe='')}"
+        return await self.client._request(method, path, fields, once=once, goes_on=goes_on)
 
     async def _read(self, key: Key) -> MapEntry | None:
         try:
@@ -101,7 +102,15 @@ class AsyncMap(_Map["AsyncClient"]):
 
     async def remove(self, key: Key, *, revision: int | EllipsisType = ...) -> bool:
         """Remove a key. False: it was absent. With `revision`, raises "contended" unless the entry still has it."""
-        return not (await self._ask("DELETE", key, _condition(revision)))["was_absent"]
+        condition = _condition(revision)
+        try:
+            answer = await self._ask("DELETE", key, condition, goes_on=lambda error, _: error.code != "full")
+        except HoltError as error:
+            if error.code != "full":
+                raise
+            # A full state has no room for the Idempotency-Key. Without one, a repeat could remove a newer entry.
+            answer = await self._ask("DELETE", key, condition, once=False, goes_on=lambda error, _: error.code != "unknown")
+        return not answer["was_absent"]
 
     async def page(self, *, prefix: Key | None = None, after: Key | None = None, limit: int | None = None) -> MapPage:
         """A snapshot of entries in the order of their keys, by default 100. For the next page, pass the last key as `after`."""

@@ -55,7 +55,7 @@ def path_of(kind: str, name: str) -> str:
 
 
 def _split_conditions(method: str, path: str, fields: Fields) -> tuple[dict[str, str], Fields]:
-    """The headers among the fields, and the rest. Other operations would ignore such a header, so they get a field, which they refuse."""
+    """Move the conditions of a map's write from its fields to headers. Other operations would ignore the header, but refuse the field."""
     if not isinstance(fields, Mapping) or not path.startswith("/maps/"):
         return {}, fields
     headers, rest = {}, dict(fields)

@@ -33,7 +33,7 @@ class _Put(NamedTuple):
 
 
 class _Puts(NamedTuple):
-    """The jobs of one call, and the options of its handle."""
+    """The jobs of one `put` or `put_many`, and the declaration that must be stored before them."""
 
     jobs: list[_Put]
     declaration: Declaration | None
@@ -74,7 +74,7 @@ class _Queue(Generic[_Client]):
             self._declaration = client._declarations.find(name, self._path, encode(pack(declaration_of(declared), False, None)))
 
     async def _enqueue(self, jobs: list[dict[str, Any]], *, is_alone: bool) -> list[Receipt]:
-        """All puts of a queue wait in one line. A call that `is_alone` shares its request with no other."""
+        """Hand jobs to the batcher, which keeps a queue's puts in order. A call that `is_alone` shares its request with no other."""
         texts = [encode(pack(job, self.client._text_keys, self.client._default)) for job in jobs]
         spans = [begin_send(self.name, job.get("tenant")) for job in jobs]
         try:

@@ -48,7 +48,7 @@ class Options(NamedTuple):
 
 
 class _ContactLost(Exception):
-    """Ends a reserve that must not reach a member before the queue's options do."""
+    """Aborts a reserve when all members have failed, so that the worker declares the queue's options again before it takes a job."""
 
 
 class _Claim:
@@ -85,7 +85,7 @@ class Worker:
         name = options.name or f"{socket.gethostname()[:48]}:{self._pid}"
         self._reserve = {"wait": _POLL, "visibility": options.visibility, "worker": name}
         self._declaration = options.declaration
-        self._outage_count = client._outage_count  # At the last declaration.
+        self._outage_count = client._outage_count  # The client's count when the options were last declared.
         self._batches = Batches()
         self._runner = Runner(queue, handler, host)
         self._changed = threading.Condition()  # guards the next seven
@@ -170,7 +170,7 @@ class Worker:
                     self._stop()
 
     def _declare(self) -> None:
-        """A member without a data directory forgets the queue's options at a restart, so they follow each outage."""
+        """A member without a data directory forgets the queue's options at a restart, so they are sent again after each outage."""
         if self._declaration:
             if self._outage_count != self._client._outage_count:
                 self._declaration.renew()
