@@ -15,9 +15,13 @@ local function start(name, script, connect, ...)
   return node
 end
 
--- A lone member lacks these metrics. The specs of alert rules, watch loops and slow receivers have nodes with them.
+-- A lone member lacks these metrics. The specs of alert rules, watch loops, slow receivers and restored groups have nodes with them.
+local ELSEWHERE = {
+  "holt_outbox_", "holt_copy_", "holt_client_served", "holt_handler_ended", "holt_slow_receiver_", "holt_workflow_timeouts_held",
+}
+
 local function is_elsewhere(name)
-  for _, prefix in ipairs({ "holt_outbox_", "holt_copy_", "holt_client_served", "holt_handler_ended", "holt_slow_receiver_" }) do
+  for _, prefix in ipairs(ELSEWHERE) do
     if name:find(prefix, 1, true) then
       return true
     end

@@ -59,7 +59,7 @@ local LIMITS = {
   { "steps of a run", "workflow/store/init", "M.RECORDS_MAX" },
   { "signals in the inbox of a run", "workflow/store/layout", "M.INBOX_MAX" },
   { "name of a group; pattern of its handler", "node/pubsub", "GROUP_MAX" },
-  { "key of an entry", "journal/reader", "KEY_MAX" },
+  { "key or `id` of an entry", "journal/reader", "KEY_MAX" },
   { "name of a journal handler's group", "journal/group", "GROUP_MAX" },
   { "jobs or leases in a request; entries in an answer", "api/operations/jobs", "BATCH_MAX" },
   { "Redis: commands that wait to be written to a connection", "redis/line", "UNSENT_MAX" },
