@@ -263,7 +263,8 @@ function M.new(path, map, key)
     end
     key_of = function() return key end
   end
-  return setmetatable({ map = map, key_of = key_of, requested = setmetatable({}, { __mode = "k" }) }, Feed)
+  local requested = setmetatable({}, { __mode = "k" })
+  return (setmetatable({ map = map, key_of = key_of, requested = requested }, Feed))
 end
 
 return M

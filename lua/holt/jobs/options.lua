@@ -209,7 +209,8 @@ end
 local function declare(queue, declaration)
   local node = queue.node
   local steps = values.declaration(declaration.values, declaration.by, declaration.is_member)
-  local is_declared, problem = queue.settings.stamp ~= 0, nil
+  local is_declared = queue.settings.stamp ~= 0 ---@type boolean|nil
+  local problem
   if next(declaration.values) then
     is_declared, problem = node.backend.has_declaration(queue, table.unpack(steps[1].args, 2))
   end

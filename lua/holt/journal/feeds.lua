@@ -115,7 +115,7 @@ end
 ---@return table membership
 function M.join(member)
   local node = member.handler.log.node
-  local task = core.current()
+  local task = assert(core.current())
   node._first_group_at = node._first_group_at or core.now()
   members[task] = member
   local watcher = core.go_uncounted(keep_watching, member)

@@ -26,6 +26,7 @@ local function find(log, name, id)
   if not position then
     return nil, limit --[[@as holt.Error]]
   end
+  ---@cast limit integer
   while position < limit do
     local list, after, err = core.journal_read(log[1], position, 1, name, limit, id)
     if not list then

@@ -77,6 +77,8 @@ local OPEN_PAUSE, LOCK_WAIT = 0.02, 5 -- seconds between two attempts to open; o
 ---@field events holt.Emitter
 ---@field messages table<string, { encode: function, decode: function }>
 ---@field private run integer|nil The run of the script that opened it.
+---@field handlers table[] Those of `on` and `once`.
+---@field settings table The checked options.
 ---@field mending holt.WaitQueue|nil Readers wait there for damaged entries.
 local Log = {}
 Log.__index = Log

@@ -45,7 +45,7 @@
 ---@field key? string Only entries with this key.
 ---@field batch? integer Call `f(messages, entries)` with two lists of up to this many entries, at most 1,000.
 ---@field retries? integer How often a failed handler runs again. Default: no limit with a cursor, a group or `retry_returned`, else 0.
----@field dead? holt.Queue|holt.Log Store a [dead letter](../use/journal.md#dead-letters) there for each entry that is given up.
+---@field dead? holt.Queue|holt.Log Store a [dead letter](../use/journal.md#poison-messages) there for each entry that is given up.
 ---A returned failure is retried like a raised error; otherwise it is logged. By default it is on with a cursor, a group or `batch`.
 ---@field retry_returned? boolean
 
@@ -142,7 +142,7 @@ function Log:emit(name, message, options) end
 
 ---Run `f(message, entry)` for each entry with this message, one after the other; with `cursor` or `group` from where it stopped.
 ---@param name string
----@param f fun(message: any, entry: holt.Entry|holt.Entry[])
+---@param f fun(message: any, entry: holt.Entry|holt.Entry[]): ...
 ---@param options? holt.HandlerOptions
 ---@return holt.Log|nil self
 ---@return holt.Error? err schema, closed
@@ -150,7 +150,7 @@ function Log:on(name, f, options) end
 
 ---Like `on`, for the next entry only.
 ---@param name string
----@param f fun(message: any, entry: holt.Entry)
+---@param f fun(message: any, entry: holt.Entry): ...
 ---@param options? holt.HandlerOptions
 ---@return holt.Log|nil self
 ---@return holt.Error? err schema, closed

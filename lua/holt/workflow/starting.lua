@@ -152,7 +152,8 @@ end
 ---@return boolean
 function Workflow.internal.start(self, t, id, input, opts, parent, entry_time)
   opts = checks.start_options("t:start", opts, false)
-  local head, err = new_head(self, "t:start", id, input, opts.entry)
+  local entry = (opts --[[@as { entry?: holt.Entry }]]).entry
+  local head, err = new_head(self, "t:start", id, input, entry)
   if not head then
     return t:abort(err) --[[@as any]]
   elseif store.exists(t, self.store, id) then
@@ -168,7 +169,7 @@ function Workflow.internal.start(self, t, id, input, opts, parent, entry_time)
   end
   store.start(t, self.store, id, head, opts)
 
-  local run = { entry = opts.entry } ---@type holt.FollowUpRun
+  local run = { entry = entry } ---@type holt.FollowUpRun
   if not head.seed then
     function run.set_cause(cause)
       local runs, key = self.store.runs, store.head_key(id)

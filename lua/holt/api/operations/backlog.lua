@@ -207,10 +207,12 @@ local function list_one_queue(call, request)
   local is_found, found = pcall(count_queue, call, request)
   if is_found then
     return { found }
-  elseif found.code == "not_found" or found.code == "wrong_kind" then
+  end
+  local err = found --[[@as holt.Error]]
+  if err.code == "not_found" or err.code == "wrong_kind" then
     fail("not_found", "there is no queue '%s'", request.name)
   end
-  error(found, 0)
+  error(err, 0)
 end
 
 ---All rights are checked before the first letter moves. A letter of another origin that arrives meanwhile stays.

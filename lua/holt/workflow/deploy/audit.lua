@@ -43,7 +43,7 @@ M.on_declared = nil
 
 ---@param workflow holt.workflow.Handle
 ---@param run any It was loaded for this replay.
----@param job { tenant?: string, error?: string, leases?: holt.Attempt[] }
+---@param job holt.workflow.CheckedJob
 ---@return holt.workflow.Verdict verdict
 ---@return string? problem
 ---@return string? warning The code passes over an attempted step.

@@ -28,7 +28,7 @@ local UNKNOWN_CLUSTER = "" -- No cluster has this id, so a group with it holds t
 ---@field answers_at? number When the grace period ends of the group's member that has started last.
 
 ---@class holt.Node
----@field package _restore? { cluster: integer, at: number }
+---@field package _restore? { cluster: integer|nil, at: number }
 
 ---Raises `closed`.
 ---@param node holt.Node

@@ -224,9 +224,15 @@ function M.review(run)
   return write(run, function(head) attempted.add(head, run, note) end)
 end
 
+---What a check knows of a run's job.
+---@class holt.workflow.CheckedJob
+---@field tenant? string
+---@field error? string
+---@field leases? holt.Attempt[]
+
 ---The same for a check, which writes nothing.
 ---@param run holt.workflow.Run
----@param job { error?: string, leases?: holt.Attempt[] }
+---@param job holt.workflow.CheckedJob
 function M.foresee(run, job)
   local note, last = infer(run, job, 0), job.leases and job.leases[#job.leases] or NONE
   run.head = tables.merged(run.head)
