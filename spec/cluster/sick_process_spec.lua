@@ -182,7 +182,7 @@ end
 
   it("takes an entry that follows an old one of its own, when it has just written another #slow", function()
     local node, flag = start_member()
-    local replica = test.start({ name = "copy", connect = { node },
+    local replica = test.start({ name = "copy", connect = { node }, flags = { "--data", test.folder() .. "/copy" },
       script = "node = require('holt').node {} log = assert(node:journal('sales', { codec = 'json' }))" })
     node:eval("assert(log:emit('Sale', 301, { holders = 1 }))")
     node:eval("holt.sleep(4.5)") -- The entry leaves the memory.

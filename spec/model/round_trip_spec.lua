@@ -194,10 +194,13 @@ local function check(nodes, seed, codec, way)
   local expected = {}
   for i = 1, way == "shell" and SHELL_VALUE_COUNT or VALUE_COUNT do
     local value = draw(codec, way == "shell")
+    if codec == "json" then
+      value = through_json(value) -- A map with this codec refuses integer keys.
+    end
     keys[i] = "key" .. i
     nodes.member:eval(("write(%q, %q, %q)"):format(codec, keys[i], values.text(value)))
     local has_typed_keys = codec:find("^proto") ~= nil
-    if codec == "json" or (way == "shell" and not has_typed_keys) then
+    if way == "shell" and not has_typed_keys then
       value = through_json(value)
     end
     expected[i] = changed(values.text(value))

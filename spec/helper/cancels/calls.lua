@@ -554,6 +554,7 @@ function M.simulated.journals(node)
     ["Log:ready"] = plain(log, "ready"),
     ["Log:verify"] = plain(log, "verify"),
     ["Log:compact"] = plain(log, "compact"),
+    ["Log:release"] = plain(log, "release"),
     ["Log:drop_place"] = function(try)
       try(function() return log:drop_place("Entry", { group = "group" }) end)
       holt.sleep(1) -- The release of its lock is under way.
