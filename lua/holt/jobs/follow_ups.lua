@@ -38,7 +38,7 @@ local function canonical_body(queue, bytes)
   end
   local is_decoded, body = core.object_decode(queue[1], bytes)
   if is_decoded then
-    return core.msgpack_encode(body)
+    return core.msgpack_encode(body) or bytes
   end
   return bytes
 end

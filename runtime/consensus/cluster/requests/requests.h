@@ -35,7 +35,7 @@ struct holt__progress {
   uint64_t operation;   /* The highest number of an own operation that is applied. */
 };
 const struct holt__progress *holt__requests_progress(const struct holt_cluster *c);
-/* See that a barrier with a higher tag is in flight, if there is a leader. Nobody is called at its end. It
+/* See that a barrier with a higher tag is in flight, if there is a leader. It has no callback. It
  * is given up unless this call is repeated within two election timeouts. */
 void holt__reads_want_barrier(struct holt_cluster *c, uint64_t tag);
 bool holt__requests_have_leader(const struct holt_cluster *c);

@@ -225,10 +225,7 @@ function M.review(run)
 end
 
 ---What a check knows of a run's job.
----@class holt.workflow.CheckedJob
----@field tenant? string
----@field error? string
----@field leases? holt.Attempt[]
+---@alias holt.workflow.CheckedJob { tenant?: string, error?: string, leases?: holt.Attempt[] }
 
 ---The same for a check, which writes nothing.
 ---@param run holt.workflow.Run
