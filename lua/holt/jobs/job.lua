@@ -71,6 +71,11 @@ setmetatable(Job, {
   end,
 })
 
+-- Each attempt reads these fields. If they were absent, each read would call the function above.
+Job.txn_error = false ---@type any
+Job.barrier_error = false ---@type any
+Job.failed_txn = false ---@type any
+
 local function lost(job)
   local _, err = object.fail(job.queue, "timeout", "job %s: its lease is over; another worker may have the job, or it was canceled", job.id)
   err.is_lost = true
