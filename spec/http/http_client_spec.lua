@@ -243,7 +243,7 @@ describe("holt.http.request", function()
       { site .. "/302", { headers = { X = "key" } } },
       { site .. "/303", { body = "card", headers = { X = "key" } } },
       { site .. "/308?to=/307", { body = "card" } },
-      { plain.url .. "/go/302?to=" .. site .. "/302", { headers = { X = "key" } } },
+      { plain.url .. "/go/302?to=" .. site .. "/302", { headers = { Accept = "text/plain" } } },
     }) do
       local _, err = send(case[1], case[2])
       assert.same({ "no_tls", plain.url .. "/pay" }, { err.code, err.location }, case[1])
@@ -252,6 +252,24 @@ describe("holt.http.request", function()
     assert(send(site .. "/302", { headers = { Authorization = "me" } }))
     assert(send(site .. "/303", { body = "card", headers = { Authorization = "me", ["Content-Type"] = "text/csv" } }))
     assert.same({ "GET", "GET" }, arrived)
+  end)
+
+  it("takes no private header to another site, at any hop", function()
+    local web, other = mirror(), mirror()
+    local arrived = {}
+    for _, site in ipairs({ web, other }) do
+      site:any("/key", function(r) table.insert(arrived, r.headers["x-api-key"]) end)
+    end
+    local function go(status, to) return ("%s/go/%d?to=%s"):format(web.url, status, to) end
+    local options = { headers = { ["X-Api-Key"] = "secret" } }
+    for _, url in ipairs({ go(302, other.url .. "/key"), go(307, other.url .. "/key"), go(308, go(303, other.url .. "/key")) }) do
+      local _, err = request(url, options)
+      assert.same({ "protocol", other.url .. "/key" }, { err.code, err.location })
+      assert.matches("'X%-Api%-Key'.*redirects = 0", err.message)
+    end
+    assert.same({}, arrived)
+    assert(request(go(307, "/key"), options))
+    assert.same({ "secret" }, arrived)
   end)
 
   it("follows a redirect alike with and without a header of the script", function()
@@ -263,7 +281,7 @@ describe("holt.http.request", function()
       local url = web.url:gsub("//", "//ada:fig@") .. "/go/302"
       return assert(request(url, { query = { to = location }, headers = headers })).body
     end
-    for _, headers in ipairs({ {}, { X = "1" } }) do
+    for _, headers in ipairs({ {}, { Accept = "text/plain" } }) do
       assert.equal("/a b Basic YWRhOmZpZw==", seen("/a b", headers))
       assert.equal("/a b Basic YWRhOmZpZw==", seen(web.url .. "/a b", headers))
       assert.equal("/a b nil", seen(other.url .. "/a b", headers))

@@ -14,6 +14,7 @@ local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
 local json = require("holt.json")
 local link_tls = require("holt.link.tls")
+local lists = require("holt.util.lists")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
 local origins = require("holt.http.origins")
@@ -409,8 +410,25 @@ local MOVED_POST = ", and may have processed the request, so it is neither sent 
   .. "if the address has moved, post to the new URL; if the redirect is the answer, pass redirects = 0 and GET its location"
 local LEAVES_TLS = ", where the body or the headers would travel without TLS; "
   .. "mend the server's redirect, or pass redirects = 0 and follow it yourself"
+local LEAVES_SITE = ", another site, which would get the header '%s'; if it may, pass redirects = 0 and request the location yourself"
 
--- Follow a redirect as browsers do, unless that would lose a POST or send content without TLS.
+-- The standard headers that describe a request or its body. Any other header may hold a secret.
+local DESCRIBING = lists.set({ "accept", "accept-charset", "accept-encoding", "accept-language", "cache-control", "content-disposition",
+  "content-encoding", "content-language", "content-length", "content-range", "content-type", "expect", "if-match", "if-modified-since",
+  "if-none-match", "if-range", "if-unmodified-since", "origin", "pragma", "range", "referer", "traceparent", "tracestate", "user-agent" })
+
+---@param headers table<string, any>
+---@return string|nil name A header that must not go to another site.
+local function find_private(headers)
+  for _, name in ipairs(lists.keys(headers)) do
+    if not DESCRIBING[name:lower()] then
+      return name
+    end
+  end
+  return nil
+end
+
+-- Follow a redirect as browsers do, unless that would lose a POST, send content without TLS, or give a private header to another site.
 local function follow(call, method, status, from, to, opts)
   local again = tables.merged(opts)
   local is_same_site = origin_of(from) == origin_of(to)
@@ -432,8 +450,12 @@ local function follow(call, method, status, from, to, opts)
     again.method, again.body, again.form = "GET", nil, nil
   end
   local leaves_tls = from:lower():find("^https:") and to:lower():find("^http:")
+  local gains_tls = origin_of(to) == origin_of(from):gsub("^http:", "https:")
+  local private = not (is_same_site or gains_tls) and find_private(again.headers)
   if leaves_tls and has_content(again) then
     return refuse_redirect(call, "no_tls", status, to, LEAVES_TLS)
+  elseif private then
+    return refuse_redirect(call, "protocol", status, to, LEAVES_SITE:format(private))
   elseif not drops_body and type(call.source) == "function" then
     return fail(call, "unsupported", "it is redirected, and a streamed body cannot be sent twice")
   elseif is_same_site and not site_of(to):find("@") then -- The URL's user and password hold for the whole site.
