@@ -415,7 +415,10 @@ end
 ---@param watch table
 ---@return holt.Guard opening Close it when the watch has begun, or has failed to.
 function M.register(watch)
-  local filter = watch.key_bytes and "key " .. watch.key_bytes or "prefix " .. (watch.prefix or "")
+  local filter = "prefix " .. (watch.prefix or "")
+  if watch.key_bytes then
+    filter = "key " .. watch.key_bytes
+  end
   local key = table.concat({ watch.map.node.boot, watch.map.name, filter }, "\0")
   local family = families[key] or {
     subject = subject_of(watch),

@@ -18,11 +18,13 @@ local M = { later = {} }
 ---@return integer|nil fence 0 if no relay feeds the workflow. Nil if this node has to ask its member.
 function M.fence(node, workflow, name)
   local is_group = feeds.is_name(name)
-  if not node.backend.reads_locally and permission.is_in_doubt(node, is_group and feeds.MAP or states.MAP) then
+  local map_name = is_group and feeds.MAP or states.MAP
+  if not node.backend.reads_locally and permission.is_in_doubt(node, map_name) then
     return nil
   elseif is_group then
     local record = must(feeds.map(node):get(feeds.PREFIX .. name, { linearizable = true }))
-    return record and record.workflows[workflow] and records.FENCE or 0
+    local is_fed = record and record.workflows[workflow]
+    return is_fed and records.FENCE or 0
   end
   local state = must(states.map(node):get(states.key(name), { linearizable = true }))
   local feeds_it = state and lists.find(state.feeds, workflow)

@@ -195,7 +195,8 @@ end
 local function count_queue(call, request)
   local queue = call:find(request, QUEUE)
   local counts = must(queue:counts(call:reading(request)))
-  counts.name, counts.idle_workers = queue.name, call.node.backend.idle_workers(call.node, queue.name)
+  counts.name = queue.name
+  counts.idle_workers = call.node.backend.idle_workers(call.node, queue.name)
   return counts
 end
 
