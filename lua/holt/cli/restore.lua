@@ -103,6 +103,17 @@ local function begin_journals(head, folder, values)
   return nil
 end
 
+-- Journals that no flag has asked for must not connect a restored copy to the original's peers, which would take its entries.
+local function forget_peers(folder, names)
+  require("holt.node.config").take() -- Variables such as HOLT_CONNECT are meant for the restored node, not for this one.
+  local node <close> = require("holt.node").new({ data = folder, handler_warning = 0 })
+  for _, name in ipairs(names) do
+    for _, address in ipairs(transfer.must(require("holt.journal").forget_peers(node, name))) do
+      term.say("restore: journal '%s' forgets its peer %s; if the restored node needs it, add it to the option connect", name, address)
+    end
+  end
+end
+
 local function say_journals(folder, head, values)
   if values.new_key then
     term.say("restore: %s has the journals of %s with a new key (log.id), so you can use this directory for a different node",
@@ -111,8 +122,10 @@ local function say_journals(folder, head, values)
     term.say("restore: %s has the journals of %s with their key (log.id) and cursors. Start only %s with it; a copy for another node "
       .. "needs --journals-only --new-key", folder, head.node, head.node)
   end
-  term.say("restore: a node that starts there without the option connect dials the peers that %s has dialled, and exchanges entries "
-    .. "with them. For a rehearsal, use a separate network, or open the journals with redial = false", head.node)
+  if not head.is_unasked then
+    term.say("restore: a node that starts there without the option connect dials the peers that %s has dialled, and exchanges entries "
+      .. "with them. For a rehearsal, use a separate network, or open the journals with redial = false", head.node)
+  end
   term.say("restore: journal entries from after the backup return only if another node still has them. Those of a device whose disk "
     .. "has been replaced may be lost without a further warning")
 end
@@ -142,6 +155,7 @@ local function put_in_place(head, held, journals, folder, values)
 end
 
 -- The journals are written under a temporary name as they are read. Nothing is put in place before all of the file is checked.
+---@return string[]|nil names Those of the journals that it has restored although no flag of the backup asked for them.
 local function restore_archive(file, path, folder, values)
   local head, frames = archive.reader(file, path)
   if values.journals_only and not head.journals then
@@ -168,12 +182,16 @@ local function restore_archive(file, path, folder, values)
     end
     local time = os.date("!%Y-%m-%d %H:%M:%S UTC", head.time)
     term.print(("%s: %s on %s, complete and undamaged"):format(path, archive.describe(head), time))
-    return
+    return nil
   end
   if journals then
     check(path, journals:finish())
   end
   put_in_place(head, held, journals, folder, values)
+  if journals and head.is_unasked then
+    return head.journals
+  end
+  return nil
 end
 
 -- A folder that the restore has made goes again, unless there is something in it by the end of the scope.
@@ -207,7 +225,10 @@ local function run(values, arguments)
   else
     local _ <close> = folder and remove_if_empty(folder)
     local _ <close> = folder and remove_if_empty(folder .. "/journal")
-    restore_archive(file, path, folder, values)
+    local unasked = restore_archive(file, path, folder, values)
+    if unasked then
+      forget_peers(folder, unasked)
+    end
   end
   if new_folder then
     data_owner.advise_chown(new_folder)

@@ -392,6 +392,21 @@ local function open_box(node, name, given)
   end
 end
 
+---Remove the remembered peers of a journal that is not open. This needs neither its codec nor its schema.
+---@param node holt.Node
+---@param name string
+---@return string[]|nil addresses
+---@return holt.Error? err
+function M.forget_peers(node, name)
+  local box, err = open_box(node, name, {})
+  if not box then
+    return nil, err
+  end
+  local addresses = peers.forget_all(box)
+  core.journal_close(box)
+  return addresses
+end
+
 ---Open a journal of a node, or give the one that is open.
 ---@param node holt.Node
 ---@param name string

@@ -95,6 +95,14 @@ function M.known(log)
   return lists.matches(core.journal_note(log[1], "peers") or "", "[^\n]+")
 end
 
+---@param box userdata Of a journal.
+---@return string[] addresses Those that it knew.
+function M.forget_all(box)
+  local addresses = M.known({ box } --[[@as any]])
+  core.journal_set_note(box, "peers", "")
+  return addresses
+end
+
 local function store(log, list)
   core.journal_set_note(log[1], "peers", table.concat(list, "\n"))
 end
