@@ -32,7 +32,7 @@ M.USUAL = {
   { type = "any", words = "any value", "key", "value", "expected", "item", "body", "result", "input", "why", "..." },
 }
 
--- Errors that many calls share. The page of shared objects lists them.
+-- Errors that many calls share. The page of clusters lists them.
 M.SHARED_ERRORS = {
   { title = "write errors", "no_quorum", "unknown", "timeout", "closed" },
   { title = "read errors", "no_quorum", "timeout", "closed" },
@@ -288,7 +288,7 @@ local function errors_sentence(codes, page)
       return not lists.find(shared, code)
     end)
     if #codes - #others == #shared then
-      local link = ("[%s](%s#errors)."):format(shared.title, page == "collections.md" and "" or "collections.md")
+      local link = ("[%s](%s#errors)."):format(shared.title, page == "cluster.md" and "" or "cluster.md")
       return #others > 0 and ("Errors: %s, %s"):format(M.codes(others), link) or link:gsub("%l", string.upper, 1)
     end
   end

@@ -51,7 +51,7 @@ A member's dashboard draws one circle for all its clients. A client's dashboard 
 - Counters and histograms begin at 0 when a member starts or gets a snapshot from the leader. A `clear` resets only `failures_total`.
 
 Every queue that has jobs or dead letters has these series, and so do the 1,000 other queues that had jobs last. The histograms of 200
-queues have buckets. `/status` has [the figures](collections.md#jobcounts) under `queues`, and `holt queue counts` prints them.]] },
+queues have buckets. `/status` has [the figures](queues.md#jobcounts) under `queues`, and `holt queue counts` prints them.]] },
   { "Workflows", [[
 Numbered steps such as `mail-1` and `mail-2` share the label `mail-*`. After 50 different names, further names are counted as `(other)`.
 On a port with API tokens, only a token that may read the runs sees the label `step`.]] },

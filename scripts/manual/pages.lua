@@ -15,13 +15,22 @@ local M = { FOLDER = "docs/reference", COMMAND = "scripts/reference" }
 local TYPES = "lua/holt/types"
 local NOTE = "<!-- Made by scripts/reference from lua/holt. -->"
 
--- Pages of functions, in the order of the index. A file for editors that is not named here gets a page of its own.
+-- Pages of functions, in the order of the index. A page names files for editors, and classes that it takes out of another page's file.
+-- A file that is not named here gets a page of its own.
 local PAGES = {
   { "holt", "Tasks, time, errors, log, values", { "holt" }, "Manual: [Tasks](../use/tasks.md), [Codecs](../use/codecs.md)." },
   { "node", "Nodes and peers", { "node", "schedule" }, "Manual: [Events](../use/events.md), [Schedules](../use/schedules.md)." },
-  { "collections", "Clusters and shared objects", { "cluster", "map_options", "txn", "job_fields", "jobs", "held", "fleet" },
-    "Manual: [A cluster](../use/cluster.md), [Maps](../use/maps.md), [Jobs](../use/jobs.md), [Locks](../use/locks.md), "
-      .. "[Transactions](../use/transactions.md), [Owners](../use/owners.md).", has_shared_errors = true },
+  { "cluster", "Clusters, emitters, transactions and locks", { "cluster", "txn", "held", "fleet" },
+    "Manual: [Shared objects](../use/objects.md), [Emitters](../use/emitters.md), [Transactions](../use/transactions.md), "
+      .. "[Locks](../use/locks.md). [Maps](maps.md) and [queues](queues.md) have their own pages.", has_shared_errors = true },
+  { "maps", "Maps, records and counters",
+    { "holt.Map", "holt.Watch", "holt.Owners", "holt.Owner", "holt.Record", "holt.Counter", "holt.MapOptions", "map_options",
+      "holt.OverwriteOptions", "holt.RangeOptions", "holt.PageOptions", "holt.Page", "holt.MapEntry", "holt.Change", "holt.CopyStatus",
+      "holt.OwnOptions", "holt.RecordOptions" },
+    "Manual: [Maps](../use/maps.md), [Owners](../use/owners.md). [`node:map`](cluster.md) opens a map." },
+  { "queues", "Queues and jobs",
+    { "job_fields", "jobs", "holt.Job", "holt.Workers", "holt.Attempt", "holt.JobResult", "holt.JobCounts" },
+    "Manual: [Jobs](../use/jobs.md). [`node:queue`](cluster.md) opens a queue." },
   { "journal", "Journals", { "journal" }, "Manual: [Journals](../use/journal.md)." },
   { "http", "HTTP", { "http" }, "Manual: [HTTP](../use/http.md).", has_statuses = true },
   { "net", "Sockets", { "net", "udp" }, "Manual: [Sockets](../use/sockets.md)." },
@@ -125,6 +134,22 @@ end
 
 --- Functions and classes --------------------------------------------------------------------------------------------------
 
+-- Remove a class and its functions from the files, and return them as a file of their own.
+local function take_class(files, class)
+  local function belongs(item)
+    return item.class == class or item.name == class
+  end
+  local taken = {}
+  for _, file in ipairs(files) do
+    add(taken, lists.filter(file.items, belongs))
+    file.items = lists.filter(file.items, function(item)
+      return not belongs(item)
+    end)
+  end
+  assert(#taken > 0, class .. " does not exist")
+  return { items = taken }
+end
+
 -- The pages of functions with their files, those included that PAGES does not name.
 local function plan(files)
   local by_name, list = {}, {}
@@ -134,7 +159,8 @@ local function plan(files)
   for _, page in ipairs(PAGES) do
     local found = {}
     for _, name in ipairs(page[3]) do
-      found[#found + 1], by_name[name] = by_name[name], nil
+      found[#found + 1] = name:find("^holt%.") and take_class(files, name) or by_name[name]
+      by_name[name] = nil
     end
     list[#list + 1] = { name = page[1], title = page[2], lead = page[4], files = found, keeps_order = page.keeps_order,
       has_shared_errors = page.has_shared_errors, has_statuses = page.has_statuses }

@@ -505,7 +505,7 @@ function Emitter:miss(missed) end
 ---While spans are exported: `endpoint`, `exported`, `queued`, `dropped`, `dropped_by` (by reason) and the latest `problem`.
 ---@field tracing? table
 ---@field cluster? holt.ClusterStatus At a member or a client.
----@field members? table[] At a member or a client: the list of [`node:members()`](collections.md#nodemembers).
+---@field members? table[] At a member or a client: the list of [`node:members()`](cluster.md#nodemembers).
 ---@field queues? holt.JobCounts[] At a member: the number of jobs in each queue.
 ---@field duplicate_clients? holt.DuplicateClient[] At a member: the names that several live clients use.
 ---@field role? string The same as in `cluster`.

@@ -74,7 +74,7 @@ function Redis:close(options) end
 ---@field keys fun(): any[]
 ---@field atomic? fun(change: fun(kept: string|nil): string) Store a text beside the entries, and change both atomically.
 
----A map's options are in docs/reference/collections.md.
+---A map's options are in docs/reference/maps.md#mapoptions.
 ---@class holt.RemoteMapOptions
 ---@field store? holt.Redis|holt.Postgres|holt.StoreFunctions Where the entries live. Every member that can lead needs it.
 ---@field codec? string|table As for a map.
