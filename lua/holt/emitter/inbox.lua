@@ -6,6 +6,7 @@ local errors = require("holt.errors")
 local indexed_list = require("holt.util.indexed_list")
 local invoke = require("holt.script.invoke")
 local log_limit = require("holt.script.log_limit")
+local missed = require("holt.emitter.missed")
 local registry = require("holt.objects.registry")
 local requests = require("holt.emitter.send_queue.requests")
 local trace = require("holt.trace")
@@ -14,7 +15,7 @@ local M = {}
 
 local ERROR_BYTES_MAX = 16 * 1024
 local NONE = {}
-local MARKER = requests.MARKER
+local MARKER, RESYNC = requests.MARKER, requests.RESYNC
 
 local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
 local inbox_is_idle = core.inbox_is_idle
@@ -265,6 +266,7 @@ function Inbox:notify(event, bytes, timeout)
   local heard, failures, first_late = core.inbox_notify(self.box, event, bytes, timeout)
   if failures or first_late then
     local _, refused = tally(self, 1, heard, failures, first_late)
+    missed.fire(self)
     return nil, assert(refused)[1]
   end
   return heard > 0
@@ -283,6 +285,7 @@ function Inbox:publish(event, bytes, timeout, is_nested)
     return nil, errors.new("timeout", ("emitter '%s': '%s' was not handled in time"):format(self.name, event), { may_have_run = true })
   elseif failures and failures.refused then
     failures.refused[1].may_have_run = false
+    missed.fire(self)
     return nil, failures.refused[1]
   end
   return heard > 0, failures and failures.bytes
@@ -400,6 +403,9 @@ function M.service(node, id)
       return take(self, request, trace.is_on and contexts_of(request))
     elseif request[2] == MARKER then
       return await_marker(self, assert(core.event()))
+    elseif request[2] == RESYNC then
+      missed.fire(self)
+      return false, nil, true
     end
     local publish = trace.is_on and publish_in_trace or inbox_publish
     local origin

@@ -7,6 +7,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local inbox = require("holt.emitter.inbox")
 local lists = require("holt.util.lists")
+local missed = require("holt.emitter.missed")
 local progress = require("holt.emitter.send_queue.progress")
 local reports = require("holt.emitter.reports")
 local requests = require("holt.emitter.send_queue.requests")
@@ -87,16 +88,20 @@ local function time_until(deadline)
 end
 
 -- Report the absent nodes, and return the other remote ones. A client that has restarted is not reported for its former process.
+---@param self holt.SharedEmitter
 ---@param receivers holt.Receivers
 ---@param absent table<holt.SendQueue, true>
 ---@param on_reply function
 ---@return holt.Receiver[]
-local function skip(receivers, absent, on_reply)
+local function skip(self, receivers, absent, on_reply)
   local function is_present(receiver)
     return not absent[receiver.send_queue]
   end
   local present_names = lists.set(lists.pluck(lists.filter(receivers, is_present), "name"))
   for _, receiver in ipairs(receivers.others) do
+    if absent[receiver.send_queue] then
+      missed.note(self, receiver.send_queue)
+    end
     if absent[receiver.send_queue] and present_names[receiver.name] then
       on_reply(receiver.name, false)
     elseif absent[receiver.send_queue] then
@@ -181,7 +186,7 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
   local request = { emitter = self, fields = fields, size = size, calls = 0, count = 0, context = context, on_reply = on_reply,
     absence_max = self._absence_max }
   local own = receivers.own
-  local others = absent and skip(receivers, absent, on_reply) or receivers.others
+  local others = absent and skip(self, receivers, absent, on_reply) or receivers.others
   local ready, full, is_idle = send_queue.partition(others, size)
   if not is_idle then
     for i = 1, #ready do
@@ -243,7 +248,7 @@ function M.publish(self, event, bytes)
   -- For one node this task makes the call itself, at three quarters of the cost.
   local is_heard, err
   if queue then
-    is_heard, err = queue:publish(fields, size, self.timeout, self._absence_max)
+    is_heard, err = queue:publish(self, fields, size)
   else
     is_heard, err = self.inbox:publish(event, bytes, nil, fields[6])
   end

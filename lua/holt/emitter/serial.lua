@@ -5,6 +5,7 @@ local branches = require("holt.script.branches")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local missed = require("holt.emitter.missed")
 local indexed_list = require("holt.util.indexed_list")
 local lists = require("holt.util.lists")
 local semaphore = require("holt.util.semaphore")
@@ -52,6 +53,7 @@ function M.publish_locally(inbox, event, bytes, timeout, is_nested)
   local deadline = core.now() + timeout
   local ok, err = M.await_room(inbox, event, timeout)
   if not ok then
+    missed.fire(inbox)
     return nil, err
   end
   return inbox:publish(event, bytes, math.max(0, deadline - core.now()), is_nested)

@@ -14,6 +14,7 @@ local errors = require("holt.errors")
 local inboxes = require("holt.emitter.inbox")
 local indexed_list = require("holt.util.indexed_list")
 local lists = require("holt.util.lists")
+local missed = require("holt.emitter.missed")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
@@ -687,6 +688,9 @@ function M.serve(node)
   node._former_emitter_ids = node._former_emitter_ids or {}
   if node.emitter_id then
     node._former_emitter_ids[node.emitter_id] = true
+  else
+    local _ <close> = terms.enter(nil) -- The listeners outlast a term and a reload.
+    scope.as_work(missed.watch_outages, node)
   end
   node.emitter_id = id
   core.node_serve(node, send_queue.SUBJECT:format(id), inboxes.service(node, id), nil, true)

@@ -6,6 +6,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local missed = require("holt.emitter.missed")
 local reports = require("holt.emitter.reports")
 local requests = require("holt.emitter.send_queue.requests")
 local wait_queue = require("holt.util.wait_queue")
@@ -351,6 +352,9 @@ local function finish(self, receiver, request, heard, err)
   if heard == nil then
     self:explain_timeout(err)
   end
+  if heard == nil or (err and request.count > 0) then
+    missed.note(request.emitter, self)
+  end
   if request.count == 0 then
     request.on_reply(receiver.name, heard, err)
   elseif heard == true then
@@ -439,12 +443,13 @@ end
 function Queue:refuse_unsent(absence, error_for)
   for _, waiter in ipairs(expired_in(self.waiters, absence)) do
     self.waiters:wake(waiter, true)
+    missed.note(waiter.request.emitter, self)
     waiter.request.on_reply(waiter.receiver.name, nil, error_for(waiter.receiver.name))
   end
   self:admit()
 end
 
--- A call that a task waits for: { queue, size, is_heard }.
+-- A call that a task waits for: { queue, size, is_heard, emitter }.
 local Call = {}
 
 function Call:__close()
@@ -452,6 +457,9 @@ function Call:__close()
   local pool = queue.pool
   end_call(queue, pool, self[2], self[3])
   pool.bytes = pool.bytes - self[2]
+  if self[3] == nil then
+    missed.note(self[4], queue)
+  end
   if queue.waiters.count > 0 or pool.turns.count > 0 then
     queue:wake_waiters()
   end
@@ -463,13 +471,12 @@ function Queue:can_publish(size)
 end
 
 ---Send the request of a `publish`, and wait for the reply. The caller has checked `can_publish`.
+---@param emitter holt.SharedEmitter
 ---@param fields any[]
 ---@param size integer
----@param timeout number
----@param absence_max number
 ---@return boolean|nil is_heard
 ---@return string|holt.Error|nil err With true: the error of a subscriber, encoded.
-function Queue:publish(fields, size, timeout, absence_max)
+function Queue:publish(emitter, fields, size)
   local pool = self.pool
   if self.bytes == 0 and self.bytes_max > 0 then
     self.silent_since = pool.waiting == 0 and pool.waited or pool:clock()
@@ -478,8 +485,8 @@ function Queue:publish(fields, size, timeout, absence_max)
   end
   self.bytes = self.bytes + size + CALL_COST
   pool.bytes = pool.bytes + size + CALL_COST
-  local call <close> = setmetatable({ self, size, nil }, Call)
-  local is_heard, err = node_call_patiently(pool.node, self.subject, timeout, fields, absence_max)
+  local call <close> = setmetatable({ self, size, nil, emitter }, Call)
+  local is_heard, err = node_call_patiently(pool.node, self.subject, emitter.timeout, fields, emitter._absence_max)
   call[3] = is_heard
   if is_heard == nil then
     self:explain_timeout(err)

@@ -10,6 +10,9 @@
 -- turn. The sender may then publish the event MARKER, which no subscriber gets, to learn when its earlier events have been handled.
 -- A node of 0.9.0 ignores both additions, and so gets no marker.
 --
+-- A `publish` of the event RESYNC asks the node to fire `resync`: see holt.emitter.missed. A node of 0.9.0 answers that it has no
+-- subscriber for it.
+--
 -- `arrival` numbers the requests that a node has taken, and so shows that one was overtaken on its way. It may be just `true`.
 -- Its upper 32 bits identify the process, so two numbers compare only if they agree in those.
 -- A node of 0.9.0 needs the last `true` of a `publish` to expect errors, and a third value in each reply to send batches.
@@ -20,7 +23,7 @@ local core = require("holt.core")
 
 local EVENT_COST <const> = 256 -- An event takes this many bytes of memory beside its name and its values.
 
-local M = { EVENT_COST = EVENT_COST, MARKER = "\0" }
+local M = { EVENT_COST = EVENT_COST, MARKER = "\0", RESYNC = "" }
 
 ---One event or one batch, for any number of nodes.
 ---@class holt.EmitterRequest

@@ -10,6 +10,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local missed = require("holt.emitter.missed")
 local send_queue = require("holt.emitter.send_queue")
 
 local M = {}
@@ -95,6 +96,7 @@ function Wait:__close()
   for _, waiter in ipairs(self) do
     if waiter.queue then
       waiter.queue:remove(waiter)
+      missed.note(waiter.request.emitter, waiter.receiver.send_queue)
       waiter.receiver.send_queue:admit()
     end
   end
@@ -147,6 +149,7 @@ function Wait:await(on_refusal, caller_deadline)
         break
       elseif core.now() >= deadline or is_given_up then
         waiter.queue:remove(waiter)
+        missed.note(waiter.request.emitter, queue)
         on_refusal(waiter.receiver.name, refusal(queue))
         queue:admit()
       elseif queue.has_turn and core.now() >= roll_at and not pool.is_calling_roll then

@@ -1,0 +1,181 @@
+--- Fires `resync` at a subscribed node that may have missed an event.
+--
+-- - A member has sent an event that the node has not confirmed. It asks that node to fire `resync`, until the node answers or has no
+--   subscription left. One request for each node and emitter is in flight, however many events it stands for.
+-- - That member may stop before the node is back. So a node also fires `resync` itself after an outage of its own.
+-- @module holt.emitter.missed
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local events = require("holt.script.emitter")
+local lists = require("holt.util.lists")
+local object = require("holt.objects.object")
+local registry = require("holt.objects.registry")
+local requests = require("holt.emitter.send_queue.requests")
+
+local M = {}
+
+local ASK_AGAIN = 1 -- seconds
+local TIMEOUT_MAX = 8 -- seconds; the timeout of a request doubles up to this, so that requests do not fill a narrow link
+local GATHER = 0.1 -- seconds for which the reasons for one `resync` are gathered
+local OUTAGE = 1 -- seconds without a link, after which a client fires `resync`
+local GONE = { wrong_kind = true, option_conflict = true } -- Another object has the emitter's name.
+
+---@class holt.Node
+---@field _resync_debts? table<string, table<integer, holt.ResyncDebt>> By the name of the emitter and the id of the subscribed node.
+
+---@class holt.Inbox
+---@field is_resync_due? boolean
+
+---@class holt.ResyncDebt
+---@field subject string
+---@field timeout number Of the next request.
+---@field is_due boolean An event was not confirmed, and no request that stands for it is in flight or was answered.
+---@field is_asking boolean A request is in flight.
+
+--- At the subscriber ---------------------------------------------------------------------------------------------------
+
+---Fire `resync` at all handles of the emitter, soon. Requests that have queued up behind a silent link give one event.
+---@param inbox holt.Inbox
+function M.fire(inbox)
+  if inbox.is_resync_due then
+    return
+  end
+  inbox.is_resync_due = true
+  core.go_uncounted(function()
+    core.sleep(GATHER)
+    inbox.is_resync_due = false
+    for _, handle in ipairs(registry.open_objects(inbox.node, "emitter", inbox.name)) do
+      handle.events:fire("resync")
+    end
+  end)
+end
+
+-- A subscriber reads the state again at `resync`, so the event waits until the cluster serves this node.
+---@param node holt.Node
+local function fire_after_outage(node)
+  local id = node.emitter_id
+  local names = lists.filter(lists.keys(node.inboxes), function(name) return next(node.inboxes[name].entries) ~= nil end)
+  while names[1] and node:is_open() and not core.cluster_wait(node, "barrier", math.huge) do
+    core.sleep(ASK_AGAIN)
+  end
+  if core.cluster_self(node) ~= id then -- Under a new id the node subscribes again, and fires the event after that.
+    return
+  end
+  for _, name in ipairs(names) do
+    local inbox = node.inboxes[name]
+    if inbox then
+      M.fire(inbox)
+    end
+  end
+end
+
+---Fire `resync` whenever the node is back after a lost quorum, or a client after a second without a link. Call it once for a node.
+---@param node holt.Node
+function M.watch_outages(node)
+  local is_waiting = false
+  local function on_return()
+    if is_waiting then
+      return
+    end
+    is_waiting = true
+    core.go_uncounted(function()
+      local _ <close> = defer(function() is_waiting = false end)
+      fire_after_outage(node)
+    end)
+  end
+  events.add_own(node.events, "quorum_regained", on_return)
+  if not node.cluster_settings.is_client then
+    return
+  end
+  local outage_at = math.huge
+  events.add_own(node.events, "peer_disconnected", function(_, err)
+    local was_silent = err ~= nil and err.code == "timeout" -- The link has carried nothing for longer than OUTAGE already.
+    outage_at = core.now() + (was_silent and 0 or OUTAGE)
+  end)
+  events.add_own(node.events, "peer_connected", function()
+    if core.now() >= outage_at then
+      on_return()
+    end
+  end)
+end
+
+--- At the sender -------------------------------------------------------------------------------------------------------
+
+---@param node holt.Node
+---@param name string
+---@param debt holt.ResyncDebt
+local function ask(node, name, debt)
+  local function on_reply(_, is_heard, err)
+    debt.is_asking = false
+    if is_heard ~= nil then
+      debt.timeout = ASK_AGAIN
+    elseif err.code ~= "denied" then
+      debt.is_due = true
+      debt.timeout = math.min(2 * debt.timeout, TIMEOUT_MAX)
+    end
+  end
+  debt.is_due = false
+  debt.is_asking = true
+  local ok, err = core.node_post(node, { debt.subject }, debt.timeout, on_reply, nil, { name, requests.RESYNC, "", true, true, true })
+  if not ok then
+    on_reply(1, nil, err)
+  end
+end
+
+---@param box holt.Box
+---@param id integer
+---@return boolean
+local function may_be_subscribed(box, id)
+  local list, err = core.emitter_list(box, nil, id, "node")
+  if list then
+    return list[1] ~= nil
+  end
+  return not GONE[assert(err).code]
+end
+
+-- It has a box of its own, since the handle that has sent the event may be closed long before the node is back.
+---@param node holt.Node
+---@param name string
+---@param agreement string
+---@param debts table<integer, holt.ResyncDebt>
+local function ask_until_answered(node, name, agreement, debts)
+  local _ <close> = defer(function() node._resync_debts[name] = nil end)
+  if not node:is_open() then
+    return
+  end
+  local box = core.object_new(node, object.number("emitter"), name, agreement, codecs.raw.core, codecs.raw.core)
+  local _ <close> = defer(core.object_close, box)
+  while next(debts) and node:is_open() do
+    for _, id in ipairs(lists.keys(debts)) do
+      local debt = debts[id]
+      if not debt.is_asking and debt.is_due and may_be_subscribed(box, id) then
+        ask(node, name, debt)
+      elseif not debt.is_asking then
+        debts[id] = nil
+      end
+    end
+    core.sleep(ASK_AGAIN)
+  end
+end
+
+---The node of this send queue has not confirmed an event of the emitter. This function does not wait.
+---@param emitter { node: holt.Node, name: string, agreement: string }
+---@param queue { id: integer, subject: string }
+function M.note(emitter, queue)
+  local node, name = emitter.node, emitter.name
+  if node.cluster_settings.is_client then
+    return
+  end
+  node._resync_debts = node._resync_debts or {}
+  local debts = node._resync_debts[name]
+  if not debts then
+    debts = {}
+    node._resync_debts[name] = debts
+    core.go_uncounted(ask_until_answered, node, name, emitter.agreement, debts)
+  end
+  debts[queue.id] = debts[queue.id] or { subject = queue.subject, timeout = ASK_AGAIN, is_due = true, is_asking = false }
+  debts[queue.id].is_due = true
+end
+
+return M
