@@ -83,7 +83,7 @@ describe("the view 'events'", function()
         event_key = holt.null, proven = 0,
         payload = e.payload, time = ("%s.%03d"):format(os.date("!%F %T", ms // 1000), ms % 1000) }, rows[i])
     end
-    local _, count = files.read("docs/use/journal.md"):gsub("\nSELECT.-;", function(query) assert.is_true(#sql(query) > 0) end)
+    local _, count = files.read("docs/use/journal-storage.md"):gsub("\nSELECT.-;", function(query) assert.is_true(#sql(query) > 0) end)
     assert.equal(3, count)
   end)
 

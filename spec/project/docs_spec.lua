@@ -72,6 +72,11 @@ WORDS["docs/run/security.md"] = {
 WORDS["docs/use/api.md"] = {}
 WORDS["docs/use/computing.md"] = {}
 WORDS["docs/use/journal.md"] = {}
+WORDS["docs/use/journal-storage.md"] = {
+  begin = function(reader) -- the schema of the page before
+    reader:save(pages.blocks("docs/use/journal.md")[1])
+  end,
+}
 
 -- The reader looks at a result when it is there.
 WORDS["docs/use/edge.md"] = {
