@@ -81,6 +81,7 @@ has_etcd() { # the build uses Debian's sources of the Go client, and fetches not
     left_out "etcd 3.4" "etcd-server golang-go golang-etcd-server-dev"
 }
 has_bullmq() { has_redis && { has node && has npm || left_out Node.js "nodejs npm"; } && scripts/setup --npm "$programs/bullmq"; }
+has_rq() { has_redis && { /usr/bin/python3 -c 'import rq' 2>/dev/null || left_out RQ python3-rq; }; }
 has_zeromq() { compiled beside_zmq -lzmq 2>/dev/null || left_out ZeroMQ libzmq3-dev; }
 
 # --- Servers ----------------------------------------------------------------------------------------------------------
@@ -125,6 +126,11 @@ start() { # PORT COMMAND...: a server in an empty folder, until it listens
 start_member() { # [FLAG...]: a cluster of one member, in memory unless a flag names a data directory
   echo 'node = require("holt").node { cluster = { members = 1 } }' >"$work/only_member.lua"
   start 14735 "$HOLT" run "$work/only_member.lua" --name member --listen 127.0.0.1:14735 --control none --log-level error "$@"
+}
+
+start_api_member() { # The same, with the API at port 14710.
+  echo 'require("holt").node { cluster = { members = 1 } }:http { listen = "127.0.0.1:14710", api = true }' >"$work/api_member.lua"
+  start 14710 "$HOLT" run "$work/api_member.lua" --name member --control none --log-level error
 }
 
 start_nats() { start 14222 nats-server -a 127.0.0.1 -p 14222 "$@"; }
