@@ -1,4 +1,4 @@
--- Each sentence of docs/reference/guarantees.md, and of its limits in event-delivery.md, has its own line, which ends with its cases:
+-- Each sentence of docs/reference/guarantees.md has its own line, which ends with its cases:
 -- <!-- FILE: words of a case's name; FILE: words -->. Behind a spec of MODELS stand promises of its model instead.
 -- A sentence that promises nothing ends with <!-- link --> or <!-- definition -->. The tables only sum up the sentences.
 local shell = require("holt.test.folder").shell
@@ -8,8 +8,7 @@ local function read(path)
   return file:read("a")
 end
 
-local limits = assert(read("docs/reference/event-delivery.md"):match("\n## Limits of the guarantees\n(.-)\n## "))
-local page = read("docs/reference/guarantees.md") .. limits
+local page = read("docs/reference/guarantees.md")
 
 local paths = {}
 for path in shell("find spec -name '*_spec.lua' -o -name 'test_*.c'"):gmatch("[^\n]+") do

@@ -127,7 +127,7 @@ function Node:flush(options) end
 ---connects get `false` at once. The answer never changes, unless its reason is `"no_link"`.
 ---@param options? holt.Timeout Default timeout: 30.
 ---@return boolean|nil has_resumed
----@return holt.NotResumed|holt.Error|nil reason [Why not](event-delivery.md#why-a-start-has-not-resumed); after `nil`, `closed`.
+---@return holt.NotResumed|holt.Error|nil reason [Why not](../use/reconnects.md#why-a-start-has-not-resumed); after `nil`, `closed`.
 function Node:resumed(options) end
 
 ---Send an event to all other nodes that listen to its subject. Of the node's own handlers only those with `own = true` run. Waits while

@@ -1,4 +1,4 @@
---- Holds the history of one run against the guarantees of events, with the limits of docs/reference/event-delivery.md.
+--- Holds the history of one run against the guarantees of events, with the limits of docs/reference/guarantees.md.
 local lists = require("holt.util.lists")
 
 local M = {}
