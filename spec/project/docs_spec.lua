@@ -70,7 +70,14 @@ WORDS["docs/run/security.md"] = {
 
 -- These pages start their own nodes. Where a page is not in WORDS, its blocks run at the node n1.
 WORDS["docs/use/api.md"] = {}
-WORDS["docs/use/computing.md"] = {}
+WORDS["docs/use/tasks.md"] = {
+  begin = start_node,
+  before = function(reader, block)
+    if block.text:find("^holt up") then -- the topology has its own n1
+      reader:interrupt()
+    end
+  end,
+}
 WORDS["docs/use/journal.md"] = {}
 WORDS["docs/use/journal-storage.md"] = {
   begin = function(reader) -- the schema of the page before

@@ -89,7 +89,7 @@ function Response:close() end
 ---@class holt.WebOptions
 ---@field listen? string host:port, :port or unix:PATH; port 0 takes a free one. Default "127.0.0.1:8080".
 ---@field tls? boolean|string|{ certificate: string, key?: string } true: the node's keys. Else PEM files; changes take effect within 10 s.
----@field reuse_port? boolean Share the port with other nodes of this machine that set it too: docs/use/computing.md.
+---@field reuse_port? boolean Share the port with other nodes of this machine that set it too: [HTTP](../use/http.md#one-port-for-several-nodes).
 ---@field insecure? boolean May listen outside this machine without TLS. It waives [no token](../use/http.md#who-may-see-what).
 ---@field monitor? boolean Serve /metrics, /health, /live, /ready and /status. Default: true on this machine, false outside.
 ---@field dashboard? boolean Serve the paths of `monitor`, and /dashboard, which shows the contents of shared objects.
