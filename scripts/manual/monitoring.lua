@@ -57,7 +57,7 @@ Numbered steps such as `mail-1` and `mail-2` share the label `mail-*`. After 50 
 On a port with API tokens, only a token that may read the runs sees the label `step`.]] },
   { "Outboxes", "[The outbox](../use/outbox.md#monitoring) tells which nodes have these series." },
   { "Journals", "`/status`, `holt status` and the dashboard show the same. A journal counts as unable to write from a failed commit on." },
-  { "Connectors", "Clients of one kind and [name](connectors.md) share their series." },
+  { "Connectors", "Clients of one kind and [name](../use/libraries.md#clients-of-databases-and-brokers) share their series." },
   { "HTTP servers", "Only a server with TLS has the metrics of certificates and key files." },
   { "Spans", "Only a process that exports traces has these series. See [dropped spans](tracing.md#dropped-spans)." },
 }

@@ -49,7 +49,7 @@ WORDS["docs/reference/export-format.md"] = {
 }
 
 WORDS["docs/use/sockets.md"] = { not_run = 1, begin = start_node } -- it needs certificates and a mail server
-WORDS["docs/use/libraries.md"] = { not_run = 2 } -- they need the network, or a mail server
+WORDS["docs/use/libraries.md"] = { not_run = 2, begin = start_node } -- they need the network, or a mail server
 
 WORDS["docs/run/security.md"] = {
   not_run = 1, -- a copy to another machine

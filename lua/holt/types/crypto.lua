@@ -1,6 +1,6 @@
 ---@meta holt.types.crypto
 -- luacheck: ignore 241
--- Digests, random bytes, UUIDs, encodings and times. See docs/use/hashes-and-times.md.
+-- Digests, random bytes, UUIDs, encodings and times. See docs/use/libraries.md#digests-and-signatures.
 
 ---@class holt
 local holt = {}

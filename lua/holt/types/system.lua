@@ -1,6 +1,6 @@
 ---@meta holt.system
 -- luacheck: ignore 241
--- Programs, files and metrics. See docs/use/processes-and-files.md and docs/run/operations.md.
+-- Programs, files and metrics. See docs/use/libraries.md#subprocesses and docs/run/operations.md.
 
 ---@class holt
 local holt = {}
