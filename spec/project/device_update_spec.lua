@@ -3,7 +3,7 @@ local lists = require("holt.util.lists")
 local pages = require("spec.helper.pages")
 local test = require("holt.test")
 
-local PAGE = "docs/run/remote.md"
+local PAGE = "docs/run/fleet.md"
 
 describe("the update of a device's script in " .. PAGE, function()
   local blocks = pages.blocks(PAGE)
