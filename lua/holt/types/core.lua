@@ -503,6 +503,14 @@ function core.is_text(value) end
 ---@return boolean
 function core.has_digits(text, count) end
 
+---The positions of the next number in a JSON text that has at least `size` characters.
+---@param json string
+---@param from integer A position outside any string.
+---@param size integer
+---@return integer|nil first
+---@return integer last
+function core.next_long_number(json, from, size) end
+
 ---Whether a text has one of these bytes, or a zero byte.
 ---@param text string
 ---@param bytes string

@@ -55,34 +55,14 @@ local function may_have_wide(text)
   return core.has_digits(text, LONG + 1) or text:find(NEAR_LIMIT) ~= nil
 end
 
--- The end of the string whose opening quote is before `at`.
-local function string_end(text, at)
-  while true do
-    local found = text:find('["\\]', at)
-    if not found or text:byte(found) == 34 then
-      return found or #text
-    end
-    at = found + 2
-  end
-end
-
 -- The position of the next such number after `at`.
 local function find(text, at, is_meant)
-  while true do
-    local from = text:find('["%d-]', at)
-    if not from then
-      return nil
-    elseif text:byte(from) == 34 then
-      at = string_end(text, from + 1) + 1
-    else
-      local to = select(2, text:find("^[%d%.eE+-]+", from))
-      local number = text:sub(from, to)
-      if #number >= LONG and (is_meant or is_lossy)(number) then
-        return from, to
-      end
-      at = to + 1
-    end
+  is_meant = is_meant or is_lossy
+  local from, to = core.next_long_number(text, at, LONG)
+  while from and not is_meant(text:sub(from, to)) do
+    from, to = core.next_long_number(text, to + 1, LONG)
   end
+  return from, to
 end
 
 ---The text with these numbers as strings, which fields of a schema accept.

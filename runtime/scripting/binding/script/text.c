@@ -28,6 +28,33 @@ static int l_has_digits(lua_State *L) {
   return 1;
 }
 
+/* next_long_number(json, from, size) -> first, last | nothing. The positions of the next number that has at
+ * least `size` characters. The position `from` is outside any string. */
+static int l_next_long_number(lua_State *L) {
+  size_t len;
+  const char *text = luaL_checklstring(L, 1, &len);
+  size_t at = (size_t)luaL_checkinteger(L, 2) - 1;
+  size_t size_min = (size_t)luaL_checkinteger(L, 3);
+  bool is_in_string = false;
+  while (at < len) {
+    size_t size = 1;
+    if (text[at] == '"') {
+      is_in_string = !is_in_string;
+    } else if (is_in_string) {
+      if (text[at] == '\\') size = 2;
+    } else if (text[at] == '-' || (text[at] >= '0' && text[at] <= '9')) {
+      size = strspn(text + at, "0123456789.eE+-");
+      if (size >= size_min) {
+        lua_pushinteger(L, (lua_Integer)at + 1);
+        lua_pushinteger(L, (lua_Integer)at + (lua_Integer)size);
+        return 2;
+      }
+    }
+    at += size;
+  }
+  return 0;
+}
+
 /* has_any(text, bytes) -> whether it has one of these bytes, or a zero byte */
 static int l_has_any(lua_State *L) {
   size_t len;
@@ -52,10 +79,8 @@ static int l_path_segments(lua_State *L) {
 }
 
 void holt__binding_texts(lua_State *L) {
-  static const luaL_Reg functions[] = {{"is_text", l_is_text},
-                                       {"has_digits", l_has_digits},
-                                       {"has_any", l_has_any},
-                                       {"path_segments", l_path_segments},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"is_text", l_is_text}, {"has_digits", l_has_digits},       {"next_long_number", l_next_long_number},
+      {"has_any", l_has_any}, {"path_segments", l_path_segments}, {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
 }
