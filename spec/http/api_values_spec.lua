@@ -87,6 +87,23 @@ describe("the values of the API:", function()
     end
   end)
 
+  it("a long number is found outside strings only, whatever they end in", function()
+    local digits = ("7"):rep(20)
+    for _ = 1, ROUNDS do
+      local decoy = ('"%s%s%s"'):format(pick { "", '\\"', "\\\\" }, digits, pick { "", '\\"', "\\\\", "\0" })
+      local before, number = ("[%s, 12, "):format(decoy), pick { "", "-" } .. digits .. pick { "", ".5", "e-3" }
+      local text = before .. number .. ", " .. decoy .. "]"
+      assert.same({ #before + 1, #before + #number }, { core.next_long_number(text, 1, 19) })
+      assert.is_nil((core.next_long_number(text, #before + #number + 1, 19)))
+      assert.is_nil((core.next_long_number(text:sub(1, math.random(#before)), 1, 19)))
+    end
+  end)
+
+  it("a value has the size of its text, also if JSON cannot say it", function()
+    assert.equal(#'{"a":[1,"b"]}', jsonable.size({ a = { 1, "b" } }))
+    assert.equal(#'{"$type":"bytes","text":"\\\\xff"}', jsonable.size("\255"))
+  end)
+
   it("a lease has the text of all releases, and no changed text is accepted #slow", function()
     local node = { cluster_settings = { name = "shop" } }
     for _ = 1, ROUNDS do

@@ -14,7 +14,11 @@ local trace_fields = require("holt.jobs.trace_fields")
 
 local M = {}
 
-local SHOWN = fields.with(fields.JOB, "shown")
+---@type table<string, holt.Field>
+local SHOWN_BY_STORED_NAME = {}
+for _, field in ipairs(fields.with(fields.JOB, "shown")) do
+  SHOWN_BY_STORED_NAME[field.stored or field.name] = field
+end
 local NO_NUMBER = core.constants.job.none
 local ID_MAX = core.constants.limit.job_text -- bytes; a longer text names no job
 local ALL = math.maxinteger
@@ -106,9 +110,11 @@ function M.info_of(job, name, holder, now)
   end
   local info = { queue = holder or name, lease = M.seconds(job.lease_ms), holder = running_at,
     state = holder and "dead" or job.state, history = contents.history_of(job, now, true) }
-  for _, field in ipairs(SHOWN) do
-    local value = job[field.stored or field.name]
-    info[field.name] = field[1] == "seconds" and M.seconds(value) or value
+  for stored_name, value in pairs(job) do -- A job has few of the possible fields.
+    local field = SHOWN_BY_STORED_NAME[stored_name]
+    if field then
+      info[field.name] = field[1] == "seconds" and M.seconds(value) or value
+    end
   end
   info.id = job.id or tostring(job.number)
   info.worker_id = job.worker_id ~= job.id and job.worker_id or nil

@@ -156,6 +156,17 @@ function M.encode(form)
   return text
 end
 
+---The bytes that a value takes as JSON text. Only a value that JSON cannot say needs its plain form for that.
+---@param value any
+---@return integer
+function M.size(value)
+  local text = M.encode(value)
+  if text and utf8.len(text) then
+    return #text
+  end
+  return #assert(M.encode(M.value(value)))
+end
+
 ---@param text string From `encode`.
 ---@return any form
 function M.decode(text)

@@ -82,7 +82,7 @@ local function list_jobs(call, request, room_bytes)
     if job.state == "dead" then -- At a client its queue may be no holder any more when the page has been read.
       call:reach("searched_letters", job.queue)
     end
-    room_bytes = room_bytes - #must(jsonable.encode(jsonable.value(job)))
+    room_bytes = room_bytes - jsonable.size(job)
     return room_bytes < 0
   end)
   if request.state == "dead" then
