@@ -44,6 +44,14 @@ end
 describe("every read of a shared object", function()
   cluster.guard(before_each, after_each)
 
+  it("checks its other options beside try and stale", function()
+    for name, read in pairs(reads_of(cluster.start(1)[1])) do
+      assert.is_true((read({ try = true, stale = true })), name)
+      assert.is_false((read({ try = true, stael = true })), name)
+      assert.is_false((read({ stale = 1 })), name)
+    end
+  end)
+
   it("raises when it fails, and returns the error only with try", function()
     local node = cluster.start(1)[1]
     local reads = reads_of(node)

@@ -64,9 +64,11 @@ end
 ---@return integer|nil
 ---@return holt.Error? err
 function Counter:get(opts)
-  local number = opts == nil and core.object_number_at_once(self[1], COUNT)
-  if number then
-    return number
+  if opts == nil or object.are_lenient(opts) then
+    local number = core.object_number_at_once(self[1], COUNT)
+    if number then
+      return number
+    end
   end
   return object.read(self, "get", opts, core.object_number, self[1], COUNT)
 end

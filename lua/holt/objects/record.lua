@@ -58,7 +58,7 @@ function Record:get(field, opts, extra)
   check_field("get", field)
   options.surplus("record:get", extra)
   local box = box_of(self, field)
-  if opts == nil then
+  if opts == nil or object.are_lenient(opts) then
     local value, is_declined = core.object_get_at_once(box, field)
     if not is_declined then
       return value

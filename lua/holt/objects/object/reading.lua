@@ -16,6 +16,7 @@ local M = {}
 local running = isolation.running
 
 M.READ_RULES = { linearizable = { "boolean" }, stale = { "boolean" }, timeout = { "seconds" }, try = { "boolean" } }
+local LENIENT = { stale = true, try = true }
 
 ---The options of a read that holt makes through a script's handle, for itself or as a part of another read.
 M.OWN_READ = { stale = true, try = true }
@@ -166,6 +167,21 @@ function M.read_checked(self, method, opts, read, ...)
     return M.read_composed(self, method, opts, prepare_and_read, self, opts, read, ...)
   end
   return M.read_composed(self, method, opts, read, ...)
+end
+
+---Whether these options only say what happens to a read that cannot be answered at once, so that it may be tried without them.
+---@param opts any
+---@return boolean
+function M.are_lenient(opts)
+  if type(opts) ~= "table" or getmetatable(opts) then
+    return false
+  end
+  for name, value in next, opts do
+    if value ~= true or not LENIENT[name] then
+      return false
+    end
+  end
+  return true
 end
 
 ---Run `read(...)` as a read of this handle with the caller's options. `read` returns `nil, err` when it fails.
