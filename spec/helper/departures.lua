@@ -53,7 +53,8 @@ function M.sim(name, shape, scenario)
       local connect = lists.matches(shape.clients[client], "%w+")
       table.insert(nodes, { name = client, connect = connect, options = { cluster = { client = true } } })
     end
-    local options = { script = test.write("node.lua", M.SCRIPT), nodes = nodes, seeds = 1, data = shape.data, options = shape.options }
+    local options = { script = test.write("node.lua", M.SCRIPT), nodes = nodes, seeds = 1, data = shape.data, options = shape.options,
+      errors = shape.errors }
     local report = test.sim.run(options, function(s)
       s:ready()
       s:run(2)

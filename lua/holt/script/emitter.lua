@@ -251,7 +251,7 @@ local function silence_retired(self, name, f)
   return was_due
 end
 
----Take a handler away; without `f` all of that name. No call of it begins afterwards.
+---Take a handler away; without `f` all of that name but holt's own. No call of it begins afterwards.
 ---@param name string
 ---@param f? function
 ---@return boolean found
@@ -262,7 +262,7 @@ function Emitter:off(name, f)
     f = arguments.handler(what, f)
   end
   local list = self.handlers[name] or EMPTY
-  local meant = f and { list:with(f):next() } or list:items()
+  local meant = f and { list:with(f):next() } or lists.filter(list:items(), function(listener) return not listener.is_own end)
   for _, handler in ipairs(meant) do
     handler.is_off = true
     list:remove(handler)
