@@ -27,6 +27,7 @@ end
 ---@param server_pid string
 ---@param operation fun(number: integer)
 ---@param rate_unit? string Default "ops/s".
+---@return number cpu Microseconds for one operation, in both processes together.
 function M.measure(workload, server_pid, operation, rate_unit)
   repeat_for(math.min(SECONDS, report.WARM_UP), operation)
   local server_before = usage.cpu_seconds(server_pid)
@@ -34,8 +35,11 @@ function M.measure(workload, server_pid, operation, rate_unit)
   local began = holt.now()
   local count = repeat_for(SECONDS, operation)
   report.result(workload, "rate", count / (holt.now() - began), rate_unit or "ops/s")
-  report.result(workload, "client_cpu", (os.clock() - client_before) / count * 1e6, "us")
-  report.result(workload, "server_cpu", (usage.cpu_seconds(server_pid) - server_before) / count * 1e6, "us")
+  local client_cpu = (os.clock() - client_before) / count * 1e6
+  local server_cpu = (usage.cpu_seconds(server_pid) - server_before) / count * 1e6
+  report.result(workload, "client_cpu", client_cpu, "us")
+  report.result(workload, "server_cpu", server_cpu, "us")
+  return client_cpu + server_cpu
 end
 
 return M
