@@ -138,7 +138,7 @@ WORDS["docs/run/members.md"] = {
 
 -- "The code runs at the prompt of a member of a cluster": that of the first two blocks of its page.
 local function start_cluster(reader)
-  reader:follow({ table.unpack(pages.blocks("docs/use/cluster.md"), 1, 2) })
+  reader:follow({ table.unpack(pages.blocks("docs/use/objects.md"), 1, 2) })
   reader:paste("assert(node:ready(30))\n")
 end
 
@@ -178,7 +178,6 @@ WORDS[CHEAT_SHEET] = {
   end,
 }
 
-WORDS["docs/use/cluster.md"] = {}
 WORDS["docs/use/emitters.md"] = { begin = start_cluster, finish = has_answers(10) }
 WORDS["docs/use/maps.md"] = { begin = start_cluster, finish = has_answers(25) }
 WORDS["docs/use/http.md"] = {
@@ -202,7 +201,6 @@ WORDS["docs/use/locks.md"] = { begin = start_cluster }
 WORDS["docs/use/owners.md"] = { begin = start_cluster }
 WORDS["docs/use/transactions.md"] = { begin = start_cluster }
 WORDS["docs/use/objects.md"] = {
-  begin = start_cluster,
   finish = function(reader)
     assert.same({ 0, "12" }, { reader:try("holt get stock apple --node n3") })
   end,

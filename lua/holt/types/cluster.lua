@@ -1,6 +1,6 @@
 ---@meta holt.cluster
 -- luacheck: ignore 241
--- Clusters and the objects that their members share. See docs/use/cluster.md and docs/reference/guarantees.md.
+-- Clusters and the objects that their members share. See docs/use/objects.md and docs/reference/guarantees.md.
 
 ---@class holt.Node
 local Node = {}

@@ -76,7 +76,7 @@
 ---@field subjects? table<string, string> Codecs of emitted events, by pattern: `{ ["sensor.>"] = "raw" }`.
 ---A text of at least 16 bytes that each neighbour must know. Prefer `--secret-file`.
 ---@field secret? string
----@field cluster? holt.ClusterOptions Share objects with other nodes: docs/use/cluster.md.
+---@field cluster? holt.ClusterOptions Share objects with other nodes: docs/use/objects.md.
 ---@field client? boolean Be a client, whatever `cluster` says; its options for members are dropped. It is meant for `--client`.
 ---@field join_only? boolean Never bootstrap a cluster, whatever `cluster.members` says. It is meant for `--join-only`.
 ---@field begin_alone? boolean It overrides `cluster.begin_alone`, and is meant for `--begin-alone`.
@@ -96,7 +96,7 @@
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field dashboard_actions? boolean Let [the dashboard](../run/dashboard.md#actions) steer runs and jobs. Needs `api_tokens`.
 ---@field trace? boolean Keep the latest 32,768 steps of events (4 MB), for `holt why`.
----The [data directory](../use/cluster.md#where-the-state-is-kept), for the cluster's state, journals and offline maps. `false` keeps them
+---The [data directory](../use/objects.md#where-the-state-is-kept), for the cluster's state, journals and offline maps. `false` keeps them
 ---in memory. A member of the topology file `FILE.lua` has `data/FILE/NAME` beside that file by default.
 ---@field data? string|false
 ---@field log_level? "trace"|"debug"|"info"|"warn"|"error"|"silent" The lowest level that the process logs. Default "warn".

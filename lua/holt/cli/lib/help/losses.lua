@@ -29,6 +29,6 @@ return {
     meaning = "the listeners of a shared object have missed changes",
     advice = "Listen with object:on(\"resync\", f), and read the object again. With a count, the listeners were too slow: make them "
       .. "faster, or raise events_max. Without one, the node has caught up after a start, an outage or a restore.",
-    page = "docs/reference/object-lifetimes.md",
+    page = "docs/use/objects.md",
   },
 }
