@@ -206,7 +206,7 @@ WORDS["docs/use/objects.md"] = {
   end,
 }
 
-WORDS["docs/use/handlers.md"] = {
+WORDS["docs/run/debugging.md"] = {
   before = function(reader, block)
     if block.text:find("ended by SIGTERM", 1, true) then
       reader.programs[#reader.programs].process:kill("TERM")

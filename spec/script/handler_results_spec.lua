@@ -1,4 +1,4 @@
--- Every kind of handler with every kind of result: the table "What a handler's results mean" of docs/use/handlers.md.
+-- Every kind of handler with every kind of result: the table "What a handler's results mean" of docs/run/debugging.md.
 -- Tags: http sample=4
 local kinds = require("spec.helper.handler_kinds")
 local lists = require("holt.util.lists")

@@ -244,7 +244,7 @@ M.ALERTS = {
   script_error = { rules = "HoltHandlersRaise", has_error_code = true, when = "A handler or task has raised an error." },
   failing_handler = { rules = "HoltHandlerKeepsFailing HoltHandlerEnded",
     when = "A handler has three errors or more, the last within 5 minutes; or an error has ended a watch.",
-    advice = "`holt top --sort errors` lists the handlers with their last errors (docs/use/handlers.md)." },
+    advice = "`holt top --sort errors` lists the handlers with their last errors (docs/run/debugging.md)." },
   failing_owner = { rules = "HoltHandlerKeepsFailing", when = "The owner of a key has failed at any node, and has not recovered.",
     advice = "The owner starts again after its backoff. `holt owners MAP` lists the failing keys with their errors (docs/use/owners.md)." },
   hung_handler = { rules = "HoltHandlerHangs HoltWorkHangs HoltScheduleOverruns",

@@ -484,7 +484,7 @@ function Emitter:miss(missed) end
 ---@field stats? table<string, integer> The counters of [`node:stats()`](#nodestats), without those of the cluster.
 ---@field memory integer The bytes that Lua uses in this process.
 ---@field tasks integer The number of tasks in this process.
----@field handlers table[] Up to 200 [records of handlers](handler-records.md), those with problems first, then the busiest.
+---@field handlers table[] Up to 200 [records of handlers](../run/debugging.md#find-a-slow-or-failing-handler), those with problems first, then the busiest.
 ---@field handler_count integer The number of all such records.
 ---@field drain_timeout number The seconds for which a shutdown waits for work in progress.
 ---@field data? string|false The data directory, or false if the node has `data = false`.
