@@ -1,4 +1,4 @@
-# Three members and two workers. docs/run/kubernetes.md makes the secrets and the scripts that they mount.
+# Three members and two workers. docs/run/containers.md makes the secrets and the scripts that they mount.
 apiVersion: v1
 kind: Service
 metadata: { name: fleet }

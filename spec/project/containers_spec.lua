@@ -1,6 +1,7 @@
 -- docs/run/containers.md without a container engine. A container is a process with a folder, a control socket and a loopback address
 -- of its own. As under an engine, the addresses change at each `up`.
 local holt = require("holt")
+local lists = require("holt.util.lists")
 local pages = require("spec.helper.pages")
 local test = require("holt.test")
 
@@ -87,7 +88,9 @@ function Engine:exec(words)
 end
 
 describe("docs/run/containers.md", function()
-  local blocks = pages.blocks("docs/run/containers.md")
+  local blocks = lists.filter(pages.blocks("docs/run/containers.md"), function(block)
+    return block.language == "yaml" or block.text:find("docker compose", 1, true) ~= nil
+  end)
 
   it("shows the Compose file as it is", function()
     assert.equal(FILE:match("^#[^\n]*\n(.*)"), blocks[1].text)

@@ -1,4 +1,4 @@
--- docs/run/kubernetes.md and its manifest, without Kubernetes.
+-- The section "Kubernetes" of docs/run/containers.md and its manifest, without Kubernetes.
 -- Tags: tool
 local Cluster = require("spec.project.kubernetes.cluster")
 local files = require("spec.helper.files")
@@ -32,7 +32,8 @@ local function follow_page(cluster)
   for _, name in ipairs { "member.lua", "worker.lua" } do
     test.write(name, files.read("examples/fleet/" .. name))
   end
-  for block in files.read("docs/run/kubernetes.md"):gmatch("```sh\n(.-)```") do
+  local section = files.read("docs/run/containers.md"):match("\n## Kubernetes\n.*")
+  for block in section:gmatch("```sh\n(.-)```") do
     if not block:find("^kubectl") then
       local shell = test.program({ "sh", "-ec", block, directory = test.folder() })
       assert.equal(0, (shell:wait()), shell:output())
