@@ -191,10 +191,8 @@ for _, feed in ipairs(feeds) do assert(require("holt.json").decode((feed:receive
 ]])
   end,
 }
-WORDS["docs/use/jobs.md"] = { begin = start_cluster, finish = has_answers(10) }
-WORDS["docs/use/queue-options.md"] = { begin = start_cluster }
-WORDS["docs/use/fair-queues.md"] = { begin = start_cluster, finish = has_answers(6) }
-WORDS["docs/use/results.md"] = { begin = start_cluster, finish = has_answers(5) }
+WORDS["docs/use/jobs.md"] = { begin = start_cluster, finish = has_answers(15) }
+WORDS["docs/use/queue-options.md"] = { begin = start_cluster, finish = has_answers(6) }
 WORDS["docs/use/workflows.md"] = { begin = start_cluster, finish = has_answers(8) }
 WORDS["docs/run/workflows.md"] = { begin = start_cluster, finish = has_answers(3) }
 WORDS["docs/use/locks.md"] = { begin = start_cluster }
