@@ -160,7 +160,7 @@ local function warn_of_future(self, found, position, now)
     return
   end
   self.warned = ahead
-  core.log("warn", ("%s: schedule '%s' has reached a time %.0f s in the future, so a clock is or was wrong; it %s (docs/run/clocks.md)")
+  core.log("warn", ("%s: schedule '%s' has reached a time %.0f s in the future, so a clock is or was wrong; it %s (docs/run/failures.md)")
     :format(self.node.name, self.id, ahead - now, is_waiting and "waits until then, so that no run repeats" or "continues in the present"))
 end
 

@@ -523,7 +523,7 @@ function Emitter:miss(missed) end
 ---@field state "empty"|"forming"|"joining"|"member"|"left"|"failed"|"connecting"|"client" The last two are the states of a client.
 ---@field role "follower"|"candidate"|"leader"|"learner"|"none"|"client"
 ---@field problem? string Why the node is in no cluster or cannot write, or which connected node does not belong to it.
----@field health? "healthy"|"slow"|"stalled"|"failed" A client shows the [health](../run/health.md) of its member.
+---@field health? "healthy"|"slow"|"stalled"|"failed" A client shows the [health](../run/failures.md#a-slow-or-stalled-member) of its member.
 ---@field health_reason? string Why it is not healthy.
 ---@field disk "none"|"ok"|"full"|"failed" The state of the disk that has the Raft log; "none" if the node stores no log.
 ---@field leader? string The leader's name, if it is known.
@@ -543,7 +543,7 @@ function Emitter:miss(missed) end
 ---@field client_sessions integer At a member: the number of client sessions in the whole cluster.
 ---@field via? string At a client: the member that serves it.
 ---@field session? integer At a client: the id of its session, while it has one.
----@field clock_offset? number The seconds by which this node's clock differs from [the cluster's](../run/clocks.md), once that is measured.
+---@field clock_offset? number The seconds by which this node's clock differs from [the cluster's](../run/failures.md#a-wrong-clock), once that is measured.
 ---@field clock_wrong? boolean Whether that difference is too large.
 ---@field version? integer At a member: the cluster's [version](../run/upgrade.md#the-hold).
 ---@field newest_version? integer At a member: the newest version that its release supports.

@@ -123,7 +123,7 @@ static void log_state(struct holt_cluster *c) {
     if (k->is_warned) holt_log(HOLT_LOG_INFO, "%s: this member is healthy again", c->node_name);
     k->is_warned = false;
   } else if (!is_told_elsewhere(own)) {
-    holt_log(HOLT_LOG_WARN, "%s: this member is %s: %s (docs/run/health.md)", c->node_name,
+    holt_log(HOLT_LOG_WARN, "%s: this member is %s: %s (docs/run/failures.md)", c->node_name,
              holt_health_name(own.health), holt_health_reason(own));
     k->is_warned = true;
   }

@@ -120,7 +120,7 @@ static void warn_of_jump(const struct holt_cluster *c) {
   if (llabs(jump_ms) <= JUMP_MS) return;
   holt_log(HOLT_LOG_WARN,
            "%s: the cluster's time of day has jumped %s by %.0f s, as seen from this member; schedules, jobs "
-           "with 'at' and long waits of workflows may be due %s (docs/run/clocks.md)",
+           "with 'at' and long waits of workflows may be due %s (docs/run/failures.md)",
            c->node_name, jump_ms > 0 ? "forward" : "back", (double)llabs(jump_ms) / 1000,
            jump_ms > 0 ? "early" : "late");
 }
