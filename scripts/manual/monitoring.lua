@@ -59,7 +59,7 @@ On a port with API tokens, only a token that may read the runs sees the label `s
   { "Journals", "`/status`, `holt status` and the dashboard show the same. A journal counts as unable to write from a failed commit on." },
   { "Connectors", "Clients of one kind and [name](../use/libraries.md#clients-of-databases-and-brokers) share their series." },
   { "HTTP servers", "Only a server with TLS has the metrics of certificates and key files." },
-  { "Spans", "Only a process that exports traces has these series. See [dropped spans](tracing.md#dropped-spans)." },
+  { "Spans", "Only a process that exports traces has these series. See [dropped spans](../run/tracing.md#dropped-spans)." },
 }
 
 local STEPS_OF_EVENTS = [[

@@ -224,7 +224,7 @@ WORDS["docs/use/nats.md"] = {
   end,
 }
 
-WORDS["docs/run/tracing.md"] = { not_run = 2 } -- they need a collector
+WORDS["docs/run/tracing.md"] = { not_run = 1 } -- it needs a collector
 WORDS["docs/internals/benchmarks.md"] = { not_run = 2 }
 WORDS["docs/internals/raft.md"] = { not_run = 2 }
 WORDS["docs/internals/checks.md"] = { not_run = 1 }
