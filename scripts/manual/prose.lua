@@ -52,7 +52,7 @@ a warning once a minute for each route with 5xx, and at the level `debug` with 4
 |---|---|]],
 
   api = [[
-Manual: [The API for other languages](../use/api.md). See also [statuses, streams and tokens](api.md). A node's `/v1/openapi.json`
+Manual: [The API for other languages](../use/api.md). A node's `/v1/openapi.json`
 describes each field, and lists the permissions of each operation in `x-rights`.
 
 The name behind a route is its `operationId`. Except for streams, that is also an `op` of the [control socket](control-socket.md), with all
