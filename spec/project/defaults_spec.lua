@@ -189,7 +189,7 @@ describe("docs/reference", function()
 
   it("has the defaults of the libraries for Python and Node", function()
     local count = 0
-    for option, value in read("docs/reference/languages.md"):gmatch("`(%l+)`%s%(default%s(%d+)%)") do
+    for option, value in read("docs/use/languages.md"):gmatch("`(%l+)`%s%(default%s(%d+)%)") do
       local module = ({ timeout = "_members.py", count = "_workflow.py" })[option] or "_queue.py"
       assert.equal(captured("examples/languages/python/holt/" .. module, " " .. option .. ": %a+ = (%d+)"), number(value), option)
       local place = IN_NODE[option] or { "examples/languages/node/holt.mjs", "[{,] " .. option .. " = (%d+)" }
