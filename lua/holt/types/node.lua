@@ -18,7 +18,8 @@
 ---has them as `tls.crt`, `tls.key` and `ca.crt`. New keys apply to new connections; a link stays unless its certificate is revoked or its
 ---authority is removed. If the new certificate has other rules, the node's links reconnect, and a client may move to another member.
 ---@field keys? string
----@field admin? string|string[] With `keys`: the certificates that may use the remote commands at this node: docs/run/shell.md.
+---With `keys`: the certificates that may use the remote commands at this node: docs/run/shell.md#remote-commands.
+---@field admin? string|string[]
 ---@field accept_plain? boolean With `keys`: also link without TLS to nodes that have no keys, while nodes change over.
 ---How bytes travel. With "unix" addresses are paths of sockets; "memory" joins nodes of one process; a table is a transport of your own.
 ---@field transport? "tcp"|"tls"|"unix"|"memory"|holt.Transport Default "tcp", with `keys` "tls".
