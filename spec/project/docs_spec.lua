@@ -75,6 +75,7 @@ WORDS["docs/use/tasks.md"] = {
   before = function(reader, block)
     if block.text:find("^holt up") then -- the topology has its own n1
       reader:interrupt()
+      reader.prompt = nil
     end
   end,
 }
