@@ -29,7 +29,8 @@ is full, and that is two seconds behind or stalled. A backlog that fits into the
 five seconds after the last event that was held up, or when the receiver restarts or cannot be reached.]] },
   { "Handlers", [[
 Up to 200 [handlers](../run/debugging.md) have series of their own; the rest are added up by kind under the name `(others)`.
-Allocated memory counts whether it is kept or not. The backlog is absent where [the node cannot know it](../run/debugging.md#kinds-of-handlers).
+Allocated memory counts whether it is kept or not.
+The backlog is absent where [the node cannot know it](../run/debugging.md#kinds-of-handlers).
 Routes, tasks, connections, leaders and hooks may last, so they never raise the alert `hung_handler`.]] },
   { "Cluster", [[
 A scrape reads objects and queues in pages, and the node works on between them, so the figures of two queues may be of different moments.

@@ -203,7 +203,8 @@ M.ALERTS = {
     advice = "The client tries all members that it knows. Start one, or correct its addresses, its keys or the name of its cluster." },
   no_quorum = { rules = "HoltNoQuorum", when = "No leader has a majority, or this node is not a working member." },
   sick_member = { rules = "HoltMemberStalled HoltMemberSlow", when = "A member is slow, stalled or failed.",
-    advice = "Look at the disk and the log of that member (docs/run/failures.md). The cluster works around it while a majority is healthy." },
+    advice = "Look at the disk and the log of that member (docs/run/failures.md). "
+      .. "The cluster works around it while a majority is healthy." },
   disk_full = { rules = "HoltDiskFull", when = "The disk of this member is full." },
   data_deleted = { rules = "HoltDataDeleted", when = "Files that the node needs were deleted from its data directory.",
     advice = "Do not stop the node yet. `holt backup FILE --local --journals` saves its objects and journals (docs/run/backup.md). "

@@ -485,7 +485,8 @@ function Emitter:miss(missed) end
 ---@field stats? table<string, integer> The counters of [`node:stats()`](#nodestats), without those of the cluster.
 ---@field memory integer The bytes that Lua uses in this process.
 ---@field tasks integer The number of tasks in this process.
----@field handlers table[] Up to 200 [records of handlers](../run/debugging.md#find-a-slow-or-failing-handler), those with problems first, then the busiest.
+---Up to 200 [records of handlers](../run/debugging.md#find-a-slow-or-failing-handler), those with problems first, then the busiest.
+---@field handlers table[]
 ---@field handler_count integer The number of all such records.
 ---@field drain_timeout number The seconds for which a shutdown waits for work in progress.
 ---@field data? string|false The data directory, or false if the node has `data = false`.
@@ -524,7 +525,8 @@ function Emitter:miss(missed) end
 ---@field state "empty"|"forming"|"joining"|"member"|"left"|"failed"|"connecting"|"client" The last two are the states of a client.
 ---@field role "follower"|"candidate"|"leader"|"learner"|"none"|"client"
 ---@field problem? string Why the node is in no cluster or cannot write, or which connected node does not belong to it.
----@field health? "healthy"|"slow"|"stalled"|"failed" A client shows the [health](../run/failures.md#a-slow-or-stalled-member) of its member.
+---A client shows the [health](../run/failures.md#a-slow-or-stalled-member) of its member.
+---@field health? "healthy"|"slow"|"stalled"|"failed"
 ---@field health_reason? string Why it is not healthy.
 ---@field disk "none"|"ok"|"full"|"failed" The state of the disk that has the Raft log; "none" if the node stores no log.
 ---@field leader? string The leader's name, if it is known.
@@ -544,7 +546,8 @@ function Emitter:miss(missed) end
 ---@field client_sessions integer At a member: the number of client sessions in the whole cluster.
 ---@field via? string At a client: the member that serves it.
 ---@field session? integer At a client: the id of its session, while it has one.
----@field clock_offset? number The seconds by which this node's clock differs from [the cluster's](../run/failures.md#a-wrong-clock), once that is measured.
+---The seconds by which this node's clock differs from [the cluster's](../run/failures.md#a-wrong-clock), once that is measured.
+---@field clock_offset? number
 ---@field clock_wrong? boolean Whether that difference is too large.
 ---@field version? integer At a member: the cluster's [version](../run/upgrade.md#the-hold).
 ---@field newest_version? integer At a member: the newest version that its release supports.
