@@ -4,7 +4,7 @@ local holt = require("holt")
 local networks = require("holt.test.network")
 local test = require("holt.test")
 
--- The rows of docs/start/coming-from.md that no other spec shows; spec/compat/ancestors.md says which spec shows each.
+-- The rows of docs/internals/coming-from.md that no other spec shows; spec/compat/ancestors.md says which spec shows each.
 
 local nodes, network
 
@@ -667,7 +667,7 @@ describe("a peer", function()
   end)
 end)
 
-describe("docs/start/coming-from.md", function()
+describe("docs/internals/coming-from.md", function()
   -- The first cells of the tables of a page, but for those of tests and examples, which no user asks for.
   local function names_in(path)
     local names, is_for_users = {}, true
@@ -683,7 +683,7 @@ describe("docs/start/coming-from.md", function()
   end
 
   it("has a spec for each row", function()
-    assert.same(names_in("spec/compat/ancestors.md"), names_in("docs/start/coming-from.md"))
+    assert.same(names_in("spec/compat/ancestors.md"), names_in("docs/internals/coming-from.md"))
   end)
 
   it("has specs that exist", function()

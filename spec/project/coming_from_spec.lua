@@ -35,8 +35,10 @@ local function has_method(class, name)
   return declared[class .. ":" .. name] == true
 end
 
-for _, system in ipairs({ "", "-bullmq", "-temporal", "-nats", "-etcd" }) do
-  local path = ("docs/start/coming-from%s.md"):format(system)
+for _, page in ipairs {
+  "internals/coming-from", "start/coming-from-bullmq", "start/coming-from-temporal", "start/coming-from-nats", "start/coming-from-etcd",
+} do
+  local path = ("docs/%s.md"):format(page)
 
   describe(path, function()
     local text = assert(file.read(path))

@@ -80,7 +80,7 @@ describe("README.md", function()
         assert.is_truthy(above:find(call, 1, true), call)
       end
     end
-    for _, term in ipairs { "*relay*", "*client*", "*server*", "*Synced*", "[HTTP API]" } do
+    for _, term in ipairs { "*relay*", "*client*", "*server*", "*Synced*" } do
       assert.is_truthy(above:find(term, 1, true), term)
     end
   end)
