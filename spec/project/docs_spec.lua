@@ -354,6 +354,32 @@ describe("the documentation", function()
     end
   end)
 
+  it("names a release of holt only in the upgrade, in the pages of formats, and as the build that was measured", function()
+    local may_name = {
+      ["docs/run/upgrade.md"] = true,
+      ["docs/internals/log-format.md"] = true,
+      ["docs/internals/protocol.md"] = true,
+      ["docs/internals/storage.md"] = true,
+    }
+    local has_figures = { ["docs/run/performance.md"] = true, ["docs/internals/benchmarks.md"] = true }
+    local found = {}
+    for _, path in ipairs({ "README.md", table.unpack(pages.all()) }) do
+      local text = may_name[path] and "" or assert(holt.file.read(path))
+      if has_figures[path] then
+        text = text:gsub("holt 0%.%d+%.%d+", "")
+      end
+      for release in text:gmatch("%f[%d.](0%.[1-9]%d*%.%d+)") do
+        found[#found + 1] = path .. ": " .. release
+      end
+      for word, release in text:gmatch("(%a+)%s(0%.[1-9]%d*)%f[%D]") do
+        if word == "holt" or word == "release" or word == "since" or word == "in" and release:find("^0%.1%d$") then
+          found[#found + 1] = path .. ": " .. release
+        end
+      end
+    end
+    assert.same({}, found)
+  end)
+
   it("has every page in its index", function()
     local listed = { ["docs/README.md"] = true }
     for _, link in ipairs(pages.links("docs/README.md")) do

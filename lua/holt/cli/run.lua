@@ -49,7 +49,7 @@ local verb = {
     { "client", help = "run as a client of the members given by --connect, regardless of the script's settings" },
     { "join-only", help = "never bootstrap a cluster, regardless of the script's settings; wait for a member and join its cluster" },
     { "begin-alone", help = "with members = 1 and an empty data directory: bootstrap a cluster even if no node answers at a seed" },
-    { "hold-version", help = "keep the cluster at its version until holt member lift-hold; no effect in 0.10, which adds no version" },
+    { "hold-version", help = "keep the cluster at its version until holt member lift-hold; no effect in this release" },
     { "cluster", key = "cluster_name", value = "NAME",
       help = "the cluster's name (default: the name in the script; a client without one uses the cluster that it connects to)" },
     { "advertise", value = "ADDRESS", is_repeatable = true,

@@ -45,7 +45,7 @@ local verb = {
     { "insecure", help = "allow unencrypted listening on addresses that other machines can reach" },
     { "accept-plain", help = "let nodes with keys also link without TLS, while you migrate nodes to TLS" },
     { "begin-alone", help = "with members = 1 and an empty data directory: bootstrap a cluster even if no node answers at a seed" },
-    { "hold-version", help = "keep the cluster at its version until holt member lift-hold; no effect in 0.10, which adds no version" },
+    { "hold-version", help = "keep the cluster at its version until holt member lift-hold; no effect in this release" },
     { "defaults", value = "RELEASE", is_hidden = true, help = "passed on to all nodes, for those that run holt 0.9.0" },
   },
   arguments = { min = 0, max = 1, names = "FILE" },

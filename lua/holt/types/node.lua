@@ -82,7 +82,7 @@
 ---@field join_only? boolean Never bootstrap a cluster, whatever `cluster.members` says. It is meant for `--join-only`.
 ---@field begin_alone? boolean It overrides `cluster.begin_alone`, and is meant for `--begin-alone`.
 ---Keep the cluster at its version, and the data directory in its format, so that the previous release can take over again. The hold lasts
----until `node:lift_hold`. It has no effect in 0.10, which has the version of 0.9.0 and serves no earlier one. See docs/run/upgrade.md.
+---until `node:lift_hold`. It has no effect in this release, which adds no version and serves no earlier one. See docs/run/upgrade.md.
 ---@field hold_version? boolean
 ---@field cluster_name? string Replaces the name in `cluster`. A client with neither takes the cluster that it meets.
 ---@field http? string Serve the dashboard, /metrics, /health, /live, /ready and /status at this address. Includes `trace`.
