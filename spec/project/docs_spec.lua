@@ -470,7 +470,7 @@ describe("docs/internals", function()
     local page = read("docs/internals/raft.md")
     local shipped = shell("grep -rhoE 'HOLT_BUG[(][0-9]+[)]' runtime/consensus/raft runtime/consensus/wal")
     local count, others = 0, {}
-    for number in page:match("<!%-%- bugs %-%->(.-)<!%-%- end"):gmatch("\n| (%d+) |") do
+    for number in page:match("<!%-%- bugs %-%->(.-)<!%-%- end"):gmatch(" (%d+) %(") do
       count, others[#others + 1] = count + 1, not shipped:find("(" .. number .. ")", 1, true) and tonumber(number) or nil
     end
     table.sort(others)
