@@ -221,12 +221,19 @@ local function place_of(index, param)
   return param and not param.description and index.places[param.type]
 end
 
+-- How a heading shows options that have nothing but a timeout, by their type.
+local TIMEOUTS = { ["{ timeout?: number }"] = "{timeout}", ["holt.Timeout"] = "{timeout}|seconds" }
+
+local function timeout_form(param)
+  return param and param.name == "options" and TIMEOUTS[param.type]
+end
+
 local function heading(index, item, page)
   local names = {}
   for i, name in ipairs(item.parameters) do
     local param = lists.find_by(item.params, "name", name)
-    names[i] = (place_of(index, param) and M.link(index, param.type, page):gsub("^%b[]", "[" .. name .. "]") or name)
-      .. (param and param.is_optional and "?" or "")
+    local link = place_of(index, param) and M.link(index, param.type, page):gsub("^%b[]", "[" .. name .. "]")
+    names[i] = (link or timeout_form(param) or name) .. (param and param.is_optional and "?" or "")
   end
   return ("%s(%s)"):format(M.call(index, item), table.concat(names, ", "))
 end
@@ -241,7 +248,10 @@ local function argument_sentence(index, param, page)
   local description = without_unit(param)
   local words = description and " " .. M.text(description) or ""
   local options = param.name == "options" and param.type:match("^{ (.*) }$")
-  if options then
+  if timeout_form(param) then
+    local text = description and M.text(description):gsub("^Default:", "Default timeout:")
+    return text and (text:find("^Default timeout") and text or "`timeout`: " .. text)
+  elseif options then
     return ("Options: %s.%s"):format(M.inline_fields((options:gsub("%?:", ":"))), words)
   elseif is_usual(param.name, param.type) or param.type == "T" or is_event_name(index, param) or place_of(index, param) then
     return description and ("`%s`:%s"):format(param.name, words)

@@ -2,23 +2,29 @@
 local catalog = require("holt.monitor.catalog")
 local lists = require("holt.util.lists")
 local markdown = require("scripts.manual.markdown")
-local metric = require("holt.metric")
 
 local M = {}
 
 M.METRICS_LEAD = [[
 [Operations](../run/operations.md#monitoring) shows how to serve and scrape `/metrics`, and [Alerts](alerts.md) has the rules for
-Prometheus. A metric whose meaning begins with "Whether" is 1 or 0.]]
+Prometheus.
+
+A name that ends in `_total` is a counter, one that ends in `_duration_seconds` is a histogram, and any other is a gauge. Labels stand in
+braces. A metric whose meaning begins with "Whether" is 1 or 0.]]
 
 M.ALERTS_LEAD = [[
 A node shows these alerts on its [dashboard](../run/dashboard.md), each with advice. Prometheus reports the same conditions by
-[the rules below](#prometheus-rules), some of which wait before they fire.]]
+[the rules](#prometheus-rules) in brackets, some of which wait before they fire.]]
 
 local RULES_LEAD = [[
-The packages install these rules as `share/holt/alerts.yml`, on Debian below `/usr`. Name that file under `rule_files` in `prometheus.yml`.
-The label `severity` is `critical` if work has stopped or data is at risk, and otherwise `warning`.]]
+The rules and their expressions are in the file `share/holt/alerts.yml`, which the Debian package installs below `/usr`. In the sources it
+is `%s`. Name that file under `rule_files` in `prometheus.yml`. The label `severity` is `critical` if work has
+stopped or data is at risk, and otherwise `warning`.
 
--- The sections of the page "Metrics" in their order, each with the text below its table.
+These rules have no alert on the dashboard:
+]]
+
+-- The sections of the page "Metrics" in their order, each with the text below its list.
 local TOPICS = {
   { "Nodes", [[
 `holt_event_duration_seconds` adds the waits within nodes, in whole milliseconds, and the time of the handler.
@@ -44,6 +50,8 @@ member serves it, since a restart would not help.
 
 A member's dashboard draws one circle for all its clients. A client's dashboard shows its member and the other members, but no objects.]] },
   { "Queues", [[
+Notes on these figures:
+
 - The wait of a job leaves out delays, backoffs and the wait for a key. A job that comes again through `promote` is not counted, and
   neither is a run that a signal wakes. The run time leaves out canceled attempts.
 - A batch counts as one busy worker for each job. Idle workers are the tasks that wait in `work` or `reserve`.
@@ -91,11 +99,12 @@ end
 function M.metric_lines()
   local lines, metrics = {}, M.metrics()
   for _, topic in ipairs(TOPICS) do
-    table.insert(lines, ("## %s\n\n| metric | type | labels | meaning |\n|---|---|---|---|"):format(topic[1]))
+    table.insert(lines, "## " .. topic[1] .. "\n")
     for _, name in ipairs(lists.keys(metrics)) do
       local one = metrics[name]
       if one.topic == topic[1] then
-        table.insert(lines, ("| `%s` | %s | %s | %s |"):format(name, metric.kind_of(name), markdown.codes(one.labels), one.help))
+        local labels = one.labels[1] and "{" .. table.concat(one.labels, ",") .. "}" or ""
+        table.insert(lines, ("- `%s%s`: %s"):format(name, labels, one.help))
       end
     end
     table.insert(lines, "\n" .. topic[2] .. "\n")
@@ -105,17 +114,11 @@ end
 
 M.RULES_FILE = "scripts/packaging/alerts.yml"
 
----@return string
-local function rules_text()
-  local file <close> = assert(io.open(M.RULES_FILE))
-  return file:read("a")
-end
-
 ---The rules of the file. Each field stands on one line there.
 ---@return { name: string, expr: string, severity?: string, summary?: string }[]
 function M.rules()
   local rules = {}
-  for line in rules_text():gmatch("[^\n]+") do
+  for line in io.lines(M.RULES_FILE) do
     local key, value = line:match("^[ -]+(%l+): (.*)")
     if key == "alert" then
       table.insert(rules, { name = value })
@@ -132,13 +135,28 @@ end
 
 ---@return string[] lines
 function M.alert_lines()
-  local lines = { "| alert | when | rules |", "|---|---|---|" }
+  local named, by_code, has_alert = {}, {}, {}
   for _, kind in ipairs(lists.keys(catalog.ALERTS)) do
     local alert = catalog.ALERTS[kind]
-    local name = alert.has_error_code and "the [code of the error](errors.md)" or "`" .. kind .. "`"
-    table.insert(lines, ("| %s | %s | %s |"):format(name, alert.when, markdown.codes(words(alert.rules))))
+    local text = ("%s (%s)"):format(alert.when, markdown.codes(words(alert.rules)))
+    if alert.has_error_code then
+      table.insert(by_code, "- " .. text)
+    else
+      table.insert(named, ("- `%s`: %s"):format(kind, text))
+    end
+    for _, name in ipairs(words(alert.rules)) do
+      has_alert[name] = true
+    end
   end
-  return lists.joined(lines, { "", "## Prometheus rules", "", RULES_LEAD, "", "```yaml\n" .. rules_text():match("\n(groups:.*)") .. "```" })
+  local others = {}
+  for _, rule in ipairs(M.rules()) do
+    if not has_alert[rule.name] then
+      local summary = assert(rule.summary):gsub("{{ %$labels%.(%l+) }}", string.upper)
+      table.insert(others, ("- `%s`: %s."):format(rule.name, summary))
+    end
+  end
+  return lists.joined(named, { "", "These alerts are named by the [code of their error](errors.md):", "" }, by_code,
+    { "", "## Prometheus rules", "", RULES_LEAD:format(M.RULES_FILE) }, others)
 end
 
 -- The kinds of alerts that some source file raises. A node refuses one that the catalog lacks, but only once its condition holds.

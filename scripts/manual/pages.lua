@@ -343,7 +343,7 @@ local function range_of(rule)
   if rule.min and rule.max then
     return ("%s to %s"):format(rule.min, rule.max)
   end
-  return rule.min and rule.min >= 1 and ("at least %s"):format(rule.min) or nil
+  return rule.min and rule.min > 1 and ("at least %s"):format(rule.min) or nil
 end
 
 local function flags_of(verb)
@@ -427,17 +427,31 @@ end
 local SHARED_FLAGS = {
   { title = "Flags to select a node", short = "node flags", verb = "get", "node", "control", "timeout", "cluster" },
   { title = "Flags to connect to a member", short = "connection flags", verb = "get",
-    "connect", "keys", "secret-file", "channel", "transport" },
-  { title = "Flags to connect through HTTPS", short = "HTTPS flags", verb = "get", "proxy", "https-authority" },
+    "connect", "keys", "secret-file", "channel", "transport", "proxy", "https-authority" },
+  { title = "Flags to reach a remote node", short = "remote flags", verb = "status",
+    "connect", "frame-max", "keys", "secret-file", "channel", "proxy", "https-authority" },
   { title = "Flags to filter nodes", short = "filter flags", verb = "ps", "topology", "sockets" },
   { title = "Flags for a topology", short = "topology flags", verb = "up",
-    "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version" },
-  { title = "Flags to open a journal", short = "journal flags", verb = "journal export", "data", "name", "schema", "codec" },
+    "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version", "begin-alone" },
+  { title = "Flags to open a journal", short = "journal flags", verb = "journal export", "data", "name", "schema", "codec", "folder" },
   { title = "Flags to link replicas", short = "link flags", verb = "journal",
-    "listen", "connect", "advertise", "node", "retry", "keys", "secret-file", "insecure" },
+    "listen", "connect", "advertise", "node", "retry", "keys", "secret-file", "insecure", "proxy", "https-authority" },
   { title = "Flags for values", verb = "get", "json-key", "json", "local" },
-  { title = "Flags for entries", verb = "journal export", "meta", "only", "key" },
-  { title = "Flags for certificates", verb = "keys issue", "dir", "days", "host", "allow", "deny" },
+  { title = "Flags for entries", short = "entry flags", verb = "journal export", "meta", "only", "key" },
+  { title = "Flags for attempts", verb = "queue options", "job-timeout", "backoff-min", "backoff-max" },
+  { title = "Flags for certificates", short = "certificate flags", verb = "keys issue",
+    "dir", "days", "host", "allow", "deny", "no-rules" },
+}
+
+-- Flags that set the option of the same name, by verb, with the place that describes these options.
+local OPTION_FLAGS = {
+  fleet = { place = "cluster.md#fleetoptions", "prefix", "state", "digest", "release" },
+  ["queue put"] = { place = "queues.md#putoptions",
+    "id", "delay", "at", "expires", "expires-at", "key", "priority", "tenant", "remember" },
+  ["queue options"] = { place = "queues.md#queueoptions",
+    "visibility", "attempts", "dead", "rate", "concurrency", "max-jobs", "remember", "keep" },
+  ["workflow start"] = { place = "workflows.md#startoptions", "delay", "at", "key", "key-seed", "priority", "tenant" },
+  ["workflow options"] = { place = "workflows.md#workflowoptions", "visibility", "attempts", "rate" },
 }
 
 local function flag_row(flag)
@@ -453,20 +467,27 @@ local function group_rows(group, list)
   return rows
 end
 
--- The flags of `holt run` that are options of the node: the page of settings describes them.
-local function setting_flags(verb, is_own)
-  local names = {}
-  for _, flag in ipairs(verb.name == "run" and verb.flags or {}) do
-    if not (flag.key or flag.is_hidden) and config.rules[flag[1]:gsub("-", "_")] then
-      names[#names + 1], is_own[flag_row(flag)] = (flag[2] and "-" .. flag[2] .. "`/`" or "") .. "--" .. flag[1], false
+-- The sentence that names the flags which are options of a Lua call. Those of `holt run` are the options of the node.
+local function option_flags(verb, is_own)
+  local names, listed = {}, OPTION_FLAGS[verb.name] or {}
+  for _, flag in ipairs(verb.flags) do
+    if verb.name == "run" and not (flag.key or flag.is_hidden) and config.rules[flag[1]:gsub("-", "_")] then
+      names[#names + 1] = (flag[2] and "-" .. flag[2] .. "`/`" or "") .. "--" .. flag[1]
+      is_own[flag_row(flag)] = false
+    elseif lists.find(listed, flag[1]) then
+      names[#names + 1] = "--" .. flag[1] .. " " .. flag.value
+      is_own[flag_row(flag)] = false
     end
   end
-  return #names > 0 and { "These flags set [the option](settings.md) of the same name: " .. markdown.codes(names) .. ".", "" } or {}
+  local sentence = "These flags set [the option](%s) of the same name: %s."
+  return #names > 0 and { sentence:format(listed.place or "settings.md", markdown.codes(names)), "" } or {}
 end
 
 -- Flags that the head of the page describes, each with the patterns of a help that says no more than that.
 local PLAIN_FLAGS = {
-  json = { "^print JSON$", "^print .* as a JSON object$", "^print one JSON object per %l+$" },
+  json = { "^print JSON$", "^print .* as a JSON object$", "^print one JSON object per %l+$", "^print the %l+ as JSON$" },
+  limit = { "^maximum number of %l+ to print %(default: all%)$" },
+  tenant = { "^apply only to this tenant's %l+$" },
   text = { "even if %l+ %l+ valid JSON$" },
 }
 
@@ -483,16 +504,19 @@ local function flag_rows(verb, list)
     is_own[flag_row(flag)] = not flag.is_hidden and not is_plain(flag)
     links[#links + 1] = is_plain(flag) and "`--" .. flag[1] .. "`" or nil
   end
-  local lines = setting_flags(verb, is_own)
-  for _, group in ipairs(SHARED_FLAGS) do
-    local names = {}
-    for i, row in ipairs(group_rows(group, list)) do
-      if is_own[row] then
-        names[#names + 1], is_own[row] = "--" .. group[i], false
+  local lines = option_flags(verb, is_own)
+  for _, needs_all in ipairs({ true, false }) do -- A flag that is in two groups belongs to the one that the verb has in full.
+    for _, group in ipairs(SHARED_FLAGS) do
+      local rows, names = group_rows(group, list), {}
+      for i, row in ipairs(rows) do
+        names[#names + 1] = is_own[row] and "--" .. group[i] or nil
       end
-    end
-    if #names > 0 then
-      links[#links + 1] = ("[%s](#%s)"):format(#names == #group and group.short or markdown.codes(names), markdown.anchor(group.title))
+      if #names >= (needs_all and #group or 1) then
+        links[#links + 1] = ("[%s](#%s)"):format(needs_all and group.short or markdown.codes(names), markdown.anchor(group.title))
+        for _, row in ipairs(rows) do
+          is_own[row] = false
+        end
+      end
     end
   end
   for _, flag in ipairs(verb.flags) do
@@ -549,7 +573,8 @@ local function commands_page()
   add(lines, "Exit codes: " .. read("lua/holt/cli/init.lua"):match("Exit codes: (.-)%. stdout"):gsub("\n%-%- ", " ") .. ".", "")
   for _, verb in ipairs(list) do
     add(lines, usage_lines(verb))
-    add(lines, "", escape(verb.summary), "", flag_lines(verb, list))
+    local summary = verb.summary:gsub(" An? %u+ that is not valid JSON is %l+ as a string%.", "") -- The head of the page says so.
+    add(lines, "", escape(summary), "", flag_lines(verb, list))
   end
   for _, group in ipairs(SHARED_FLAGS) do
     add(lines, "## " .. group.title, "", group_rows(group, list), "")
@@ -589,11 +614,15 @@ end
 
 local LUA_TYPES = { array = "any[]" }
 
----The methods of the op `object`, from the table of operations, in the form of `M.requests`.
+local function is_only_method(operation)
+  return operation.method ~= nil and not operation.route
+end
+
+---The methods of the op `object` that the API lacks, from the table of operations, in the form of `M.requests`.
 ---@return table[]
 function M.methods()
   local list = {}
-  for method, operation in pairs(require("holt.api").by_method) do
+  for _, operation in ipairs(lists.filter(require("holt.api").list, is_only_method)) do
     local fields, required = {}, " " .. table.concat(operation.request.required or {}, " ") .. " "
     for name, field in pairs(operation.request.properties) do
       local kind = field.enum and '"' .. table.concat(field.enum, '"|"') .. '"'
@@ -603,7 +632,7 @@ function M.methods()
       end
     end
     table.sort(fields)
-    list[#list + 1] = { name = method, description = operation.summary,
+    list[#list + 1] = { name = operation.method, description = operation.summary,
       params = { { name = "request", type = "{ " .. table.concat(fields, ", ") .. " }" } } }
   end
   table.sort(list, function(a, b)
@@ -622,12 +651,31 @@ local function request_rows(lines, list)
   add(lines, "")
 end
 
+-- The methods of the op `object` that the page of the API describes.
+local function api_method_lines()
+  local same, rows = {}, {}
+  for _, operation in ipairs(require("holt.api").list) do
+    if operation.method and operation.route then
+      local aliases = operation.aliases and (" (or %s)"):format(markdown.codes(operation.aliases)) or ""
+      local method = "`" .. operation.method .. "`" .. aliases
+      if operation.method == operation.name and not operation.result then
+        same[#same + 1] = method
+      else
+        local result = operation.result and (", and gives only its `%s`"):format(operation.result) or ""
+        rows[#rows + 1] = ("- %s runs `%s`%s."):format(method, operation.name, result)
+      end
+    end
+  end
+  table.sort(rows)
+  return lists.joined({ prose.api_methods:format(table.concat(same, ", ")) }, rows, { "" })
+end
+
 local function control_page()
   local lines = begin("The control socket", prose.control)
   request_rows(lines, M.requests("lua/holt/control/init.lua", "operations"))
   add(lines, prose.objects)
   request_rows(lines, M.methods())
-  add(lines, prose.sessions)
+  add(lines, api_method_lines(), prose.sessions)
   local methods = load("return " .. read("lua/holt/control/session.lua"):match("local METHODS = (%b{})"))()
   local list = {}
   for _, item in ipairs(M.requests("lua/holt/control/session.lua", "Session")) do
@@ -662,7 +710,9 @@ local function api_fields(object, route, links)
       local field = object.properties[name]
       local word = ("`%s%s`"):format(headers[name] or name, is_required[name] and "" or "?")
       local inner = api_fields(field.items or field, "", links)
-      if links[inner] then
+      if field.enum and route ~= "" then
+        word = ('%s (`"%s"`)'):format(word, table.concat(field.enum, '"|"'))
+      elseif links[inner] then
         word = (field.items and "%s (a list of %s)" or "%s (%s)"):format(word, links[inner])
       elseif inner ~= "" then
         word = (field.items and "%s (each with %s)" or "%s (with %s)"):format(word, inner)
@@ -703,6 +753,30 @@ local function audit_name_lines()
   return { prose.audit_names:format(markdown.codes(lists.keys(lists.set(always))), markdown.codes(lists.keys(lists.set(manual)))) }
 end
 
+---@param operation holt.api.Operation
+---@param links table<string, string> The link to each named type, by the text of its fields.
+---@return string[] lines
+local function operation_lines(operation, links)
+  local head = ("- `%s` (`%s`): "):format(operation.route, operation.name)
+  if operation.route == operation.query_route then
+    return { head .. ("The same as `%s`, for a key of any bytes."):format((operation.name:gsub("_any$", ""))) }
+  end
+  local summary = operation.summary:gsub(" Gives [%l_`, ]+`%.$", function(sentence)
+    local has_only_fields = sentence:gsub("%b``", ""):gsub("and", ""):find("^ Gives[ ,]+%.$")
+    return has_only_fields and "" or nil -- The answer below names them.
+  end)
+  local lines = { head .. markdown.text(escape(summary)) }
+  local request = api_fields(operation.request, operation.route, links)
+  local answer = api_fields(operation.answer, "", links)
+  if request ~= "" then
+    add(lines, "  - Fields: " .. request)
+  end
+  if answer ~= "" then
+    add(lines, (operation.feed and "  - A stream of: " or "  - Answer: ") .. (links[answer] or answer))
+  end
+  return lines
+end
+
 local function api_page()
   local lines, by_route, heading = begin("The operations of the API", prose.api), {}, nil
   local type_lines, links = api_types()
@@ -715,15 +789,7 @@ local function api_page()
       heading = subject
       add(lines, "\n## " .. heading .. "\n")
     end
-    add(lines, ("- `%s` (`%s`): %s"):format(operation.route, operation.name, markdown.text(escape(operation.summary))))
-    local request = api_fields(operation.request, operation.route, links)
-    local answer = api_fields(operation.answer, "", links)
-    if request ~= "" then
-      add(lines, "  - Fields: " .. request)
-    end
-    if answer ~= "" then
-      add(lines, (operation.feed and "  - A stream of: " or "  - Answer: ") .. (links[answer] or answer))
-    end
+    add(lines, operation_lines(operation, links))
   end
   add(lines, "", type_lines, audit_name_lines())
   return lines

@@ -7,7 +7,7 @@ refused, and the message suggests the most similar option. A nil inside a list g
 
 ## Options of holt.node
 
-Times are seconds.]],
+Times are seconds. Counts, sizes and rates are at least 1.]],
 
   variables = [[
 
@@ -21,8 +21,15 @@ as unset. holt also reads these variables:
 
   commands = [[
 Run `holt COMMAND --help` for examples. Data goes to standard output, and messages go to standard error. You can write a flag as
-`--name n1`, `--name=n1` or `-n n1`. With `--json`, a command prints a JSON object, or one object per line for a list. With `--text`, a
-value is treated as a string even if it is valid JSON. `holt call` and `holt eval` print each value of a result on its own line.]],
+`--name n1`, `--name=n1` or `-n n1`. `holt call` and `holt eval` print each value of a result on its own line.
+
+An argument `VALUE`, `ITEM`, `BODY` or `INPUT` is JSON, or a string if it is not valid JSON. Unless a command says otherwise, these flags
+mean the same wherever it takes them:
+
+- `--text`: treat such an argument as a string even if it is valid JSON
+- `--json`: print JSON; for a list, one object per line
+- `--limit N`: print at most N rows (default: all)
+- `--tenant NAME`: apply only to the jobs or runs of this tenant]],
 
   shared_errors = [[
 
@@ -95,6 +102,12 @@ not ask the other members.
 [exact form](../use/api.md#exact-values).
 ]],
 
+  api_methods = [[
+These methods run the [operation of the API](api-operations.md) of the same name, with its fields and its answer: %s.
+
+These methods run an operation of another name:
+]],
+
   sessions = [[
 ## Prompts
 
@@ -109,7 +122,8 @@ With the op `session`, `method` names one of these methods. A session ends with 
 - `?` marks an optional argument or field. Types are written as for the Lua language server: `string|integer` is either type.
 - A call with "Errors" or "Can fail" returns nil and an [error](errors.md) when it fails. On success, a call without another result
   returns `true`.
-- An argument in a heading links to its class.
+- An argument in a heading links to its class. `{timeout}` is a table of options with only that field, and `{timeout}|seconds` also takes
+  the number alone.
 - These names have a usual type, which the pages leave out:
 %s
 

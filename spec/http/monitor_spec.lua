@@ -57,7 +57,7 @@ describe("/metrics", function()
     end
     assert.matches("holt_sync_duration_seconds_count [1-9]", text)
     local rules = holt.file.read("docs/run/operations.md"):match("```yaml\n(groups:.-)```")
-      .. holt.file.read("docs/reference/alerts.md"):match("```yaml\ngroups:\n(.-)```")
+      .. holt.file.read("scripts/packaging/alerts.yml"):match("\ngroups:\n(.*)")
     assert.matches("SUCCESS", webs.output({ PROMTOOL, "check", "rules", nodes.write("rules.yml", rules) }))
     a:eval("assert(node:workflow('booking'):start('b-17'))")
     text = webs.curl(a.url .. "/metrics")

@@ -52,6 +52,12 @@ describe("docs/reference", function()
     assert.matches("\nTakes [`--local`](#flags-for-values).", page:match("## holt queue peek .-\n(.-)\n## "), 1, true)
   end)
 
+  it("links to the remote flags from a verb that has them all, and not to those of a member", function()
+    local section = texts["command-line.md"]:match("## holt top .-\n(.-)\n## ")
+    assert.matches("[remote flags](#flags-to-reach-a-remote-node)", section, 1, true)
+    assert.not_matches("(#flags-to-connect-to-a-member)", section, 1, true)
+  end)
+
   it("names each flag of holt run, also those that the page of settings describes", function()
     local section = texts["command-line.md"]:match("## holt run\n(.-)\n## ")
     for _, flag in ipairs(require("holt.cli.run").flags) do
@@ -126,6 +132,18 @@ describe("docs/reference", function()
       end
     end
     assert.is_true(count >= 20)
+  end)
+
+  it("names each method of the control socket, also those that the page of the API describes", function()
+    for method in pairs(require("holt.api").by_method) do
+      assert.matches("`" .. method .. "`", texts["control-socket.md"], 1, true)
+    end
+  end)
+
+  it("names each rule for Prometheus", function()
+    for _, rule in ipairs(require("scripts.manual.monitoring").rules()) do
+      assert.matches("`" .. rule.name .. "`", texts["alerts.md"], 1, true)
+    end
   end)
 
   it("has no generated page that its command does not make", function()
