@@ -78,6 +78,69 @@ for _, place in ipairs { "member", "client" } do
       assert.equal(400, post("watch", { leases = { "1-2-3" } }).status)
     end)
 
+    describe("that acknowledges and reserves", function()
+      local queue, lease
+      before_each(function()
+        queue = member:queue("mail")
+        for _, id in ipairs { "a", "b", "c", "d" } do
+          assert(queue:put(id == "d" and ("d"):rep(20000) or id, { id = id }))
+        end
+        lease = ok("POST", "/queues/mail/reserve", {}).jobs[1].lease
+      end)
+
+      local function ack(reserve, headers, token)
+        return "POST", "/queues/mail/ack", { leases = { lease }, reserve = reserve }, headers, token
+      end
+
+      local function assert_untouched(id)
+        test.wait_until(function() return queue:get(id, { linearizable = true }).state == "ready" end)
+        assert.equal(0, queue:get(id).attempts)
+      end
+
+      it("leases the next jobs, and begins a long answer with their leases", function()
+        local answer = ok(ack({ count = 2, visibility = 5000, worker = "w" }, nil, "worker"))
+        assert.same({ {}, { "b", "c" }, 5000 }, { answer.lost, lists.pluck(answer.jobs, "id"), answer.visibility })
+        assert.is_nil(queue:get("a"))
+        assert.equal(node.name .. "/w", queue:get("b").holder)
+        lease = answer.jobs[1].lease
+        answer = ok(ack { count = 5 })
+        assert.same({ answer.jobs[1].lease }, answer.arriving.leases)
+        lease = answer.jobs[1].lease
+        assert.same({ lost = {}, jobs = {} }, ok(ack { count = 1 }))
+      end)
+
+      it("keeps no job if the ack is refused", function()
+        assert.same({ 400, "invalid" }, (refusal(ack({ count = 1 }, { ["Idempotency-Key"] = "k" }))))
+        assert.same({ 400, "invalid" }, (refusal(ack { wait = 1 })))
+        assert(queue:cancel("a"))
+        assert.same({ 409, "fenced" }, (refusal(ack { count = 1 })))
+        assert_untouched("b")
+        lease = "no lease"
+        assert.same({ 400, "invalid" }, (refusal(ack { count = 1 })))
+        assert_untouched("b")
+      end)
+
+      it("only acknowledges without the right to the dead letters", function()
+        ok("PATCH", "/queues/mail/options", { options = { attempts = 1, dead = "failed" } })
+        assert.same({ lost = {}, jobs = {} }, ok(ack({ count = 1 }, nil, "worker")))
+        assert.is_nil(queue:get("a"))
+        assert_untouched("b")
+      end)
+
+      it("only acknowledges in a paused queue", function()
+        assert(queue:pause())
+        assert.same({ lost = {}, jobs = {} }, ok(ack { count = 1 }))
+        assert_untouched("b")
+      end)
+
+      it("gives the jobs back if its caller has left", function()
+        local caller = { watch = function(leave) leave() end }
+        assert.same({}, api.run(node, api.by_name.job_ack, { name = "mail", leases = { lease }, reserve = {} }, caller).jobs)
+        assert.is_nil(queue:get("a"))
+        assert_untouched("b")
+      end)
+    end)
+
     it("lists the jobs of a tenant in pages, and dead letters only with the right to their queue", function()
       bury("mail", "dead")
       for i, tenant in ipairs { "a b", "c", "a b" } do

@@ -122,15 +122,26 @@ local function is_reserved(role, name)
   return prefix == "holt." or prefix == "lock:"
 end
 
+---Whether `reach` lets the caller pass.
+---@param role string
+---@param name string
+---@return boolean
+function Call:may_reach(role, name)
+  if self.caller.is_shell and not self.caller.may then
+    return true
+  end
+  return not is_reserved(role, name) and self:may(role, name)
+end
+
 ---The operation is about to use an object or a subject in a role: raises `denied` unless the caller has the right.
 ---@param role string
 ---@param name string|nil
 function Call:reach(role, name)
-  if not name or self.caller.is_shell and not self.caller.may then
+  if not name or self:may_reach(role, name) then
     return
   elseif is_reserved(role, name) then
     fail("denied", "'%s' is one of holt's own names", name)
-  elseif not self:may(role, name) then
+  else
     local other = is_open_to_producers(self.operation, role, name) and (", or 'produce %s'"):format(name) or ""
     local right = ("%s %s"):format(self.operation.rights[role], name)
     fail("denied", "this token lacks the right '%s'%s; it needs the rule: allow %s", right, other, right)
@@ -298,6 +309,15 @@ function Call:wait(seconds, f)
     error(result, 0)
   end
   return result
+end
+
+---Set `has_left` if the caller leaves, until the result is closed.
+---@return table|nil
+function Call:watch_caller()
+  local watch = self.caller.watch
+  return watch and watch(function()
+    self.has_left = true
+  end, self.caller)
 end
 
 ---Run `f`, and cancel it once the command that has asked with `needs_caller` has gone.

@@ -41,7 +41,7 @@ local M = {}
 ---@field uses_objects? boolean It reads or writes shared objects. This follows from `rights`.
 ---@field has_etag? boolean
 ---@field long_list? string The field of the answer whose list may be too long for one turn of the loop: see holt.api.long_answer.
----@field preface? fun(answer: table): table Further fields, with which a long answer begins over HTTP.
+---@field preface? fun(answer: table): table|nil Further fields, with which a long answer begins over HTTP.
 ---@field run fun(call: holt.api.Call, request: table): any Raises error tables. Of a stream: the checks before it begins.
 ---@field feed? fun(call: holt.api.Call, request: table, stream: holt.EventStream)
 

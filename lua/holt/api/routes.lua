@@ -278,8 +278,9 @@ local function answer(door, route, request, connection)
     return stream_of(door, operation, given, caller)(request)
   end
   local text = assert(jsonable.encode(result))
-  if operation.preface and #text > PREFACE_BYTES then
-    text = assert(jsonable.encode(operation.preface(result))):sub(1, -2) .. "," .. text:sub(2)
+  local preface = #text > PREFACE_BYTES and operation.preface and operation.preface(result)
+  if preface then
+    text = assert(jsonable.encode(preface)):sub(1, -2) .. "," .. text:sub(2)
   end
   return Connection.JSON_TEXT, text, operation.has_etag and result.revision
 end

@@ -221,6 +221,7 @@ function Queue:destroy(opts)
 end
 
 Queue.internal.dead_letter_queue = steering.find_dead_letter_queue
+Queue.internal.begin_reserve = reserve.begin_pending
 Queue.internal.asked_for = queue_options.store
 Queue.internal.at_exit = queue_options.abandon
 Queue.internal.lease_holder = jobs -- For transactions: see holt.objects.txn.leases.

@@ -15,6 +15,7 @@ local option_values = require("holt.jobs.option_values")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
 local reservations = require("holt.jobs.reservations")
+local returns = require("holt.jobs.returns")
 local scope = require("holt.script.scope")
 local spans = require("holt.jobs.spans")
 local trace = require("holt.trace")
@@ -117,6 +118,59 @@ local function lease(queue, request)
     end
   end
   return lease_now(queue, request)
+end
+
+---A reserve that runs beside its caller, so that it shares a round of the log with the caller's next command.
+---Closing it gives back the jobs that the caller has not taken.
+---@class holt.PendingReserve
+---@field package turn holt.Turn|holt.ClientTurn
+---@field package task holt.Task
+---@field package leased? holt.ReserveAnswer
+local Pending = {}
+Pending.__index = Pending
+
+---@param self holt.PendingReserve
+---@param queue holt.Queue
+---@param request holt.ReserveRequest
+local function send_pending(self, queue, request)
+  local _ <close> = trace.is_on and trace.suppress()
+  local answer = send(queue, request, true)
+  if answer.err then
+    command.abandon(queue, answer.err)
+  end
+  self.leased = answer
+  self.turn:report(answer.outcome, #answer, answer.retry_after)
+end
+
+---Wait for the answer. The caller detaches its jobs, or gives them back. After an error there are none.
+---@return holt.Job[]
+function Pending:take()
+  self.task:join()
+  local leased = self.leased
+  self.leased = nil
+  return leased or {}
+end
+
+function Pending:__close()
+  local _ <close> = self.turn
+  self.task:cancel()
+  if self.leased then
+    returns.give_back_all(self.leased)
+  end
+end
+
+---Begin a reserve, unless it would have to wait for its turn.
+---@param queue holt.Queue
+---@param request holt.ReserveRequest
+---@return holt.PendingReserve|nil
+function M.begin_pending(queue, request)
+  local turn = scope.is_settled(queue.node) and queue.job_waits:try(request.count or 1)
+  if not turn then
+    return nil
+  end
+  local pending = setmetatable({ turn = turn }, Pending)
+  pending.task = core.go_quiet(send_pending, pending, queue, request)
+  return pending
 end
 
 --- The methods --------------------------------------------------------------------------------------------------------

@@ -27,8 +27,28 @@ local NAME = schema.text("The name of the queue.", 255)
 local BODY, ID = { description = "Any JSON value but null." }, "The id that it was put with, else its number."
 local LEASES = schema.list("The leases, as reserve gave them.", schema.text("", 64), 1, BATCH_MAX)
 local VISIBILITY = schema.seconds("Seconds from now until the lease ends. Default: the stored option of the queue, else 30.", 0.05)
+local COUNT = schema.integer("At most this many. Default 1.", 1, BATCH_MAX)
+local WORKER = schema.text("A name for this worker, which `get` shows as the holder of its jobs.", 64)
 local TRACEBACK = schema.text("The stack and the causes of the error; the first 16,000 bytes are kept.")
 local LOST = schema.object({ lost = schema.list("The leases that had ended. If all had, the status is 409.", schema.text("")) }, "lost")
+local RESERVED = {
+  jobs = schema.list("Empty if there is none.", schema.object({
+    lease = schema.text("For ack, nack and extend, at any member."), id = schema.bytes(ID), key = schema.bytes(""), body = BODY,
+    attempts = schema.integer("With this attempt."), fence = schema.integer("Rises with each lease."),
+    error = schema.bytes("Why the last attempt failed."), tenant = schema.bytes(""),
+    unique_key = schema.text("For other systems: the same at each attempt, and unlike that of any other job."),
+    idempotency_key = schema.bytes("Only the job of a workflow's run has it, and it equals `unique_key`. Use that field."),
+    trace_id = schema.text("Of its trace, if it has one."), traceparent = schema.text("The W3C context of its put."),
+    tracestate = schema.text(""),
+  }, "lease", "id", "body", "attempts", "fence")),
+  visibility = { type = "number", description = "The seconds of the leases, if there are jobs." },
+  timeout = { type = "number", description = "The queue's option: the seconds after which a worker should nack its job." },
+  arriving = schema.object({
+    leases = schema.list("An answer above 16 KiB begins with its leases, to extend while the jobs arrive.", schema.text("")),
+    visibility = { type = "number", description = "The seconds of the leases." },
+  }, "leases", "visibility"),
+  keeps_results = schema.boolean("True if the result of any of these jobs is wanted."),
+}
 
 ---@param field holt.JobField
 ---@return holt.api.Schema
@@ -131,12 +151,40 @@ local function hand_out(job)
   return shown, is_exact(id) and is_exact(body)
 end
 
+---Hand out the jobs that a call has leased. They go back if its caller has left, or has lost the right to them meanwhile.
+---@param call holt.api.Call
+---@param queue any
+---@param taken any[]
+---@return table answer
+---@return string? denied The dead letter queue to which the caller lacks the right.
+local function deliver(call, queue, taken)
+  local dead = queue.internal.dead_letter_queue(queue)
+  local is_denied = dead and not call:may_reach("dead_letters", dead)
+  local list, is_kept, are_exact = {}, nil, true
+  for i = 1, #taken do
+    local job = taken[i]
+    is_kept = job.is_kept or is_kept
+    if call.has_left or is_denied then
+      job:give_back()
+    else
+      local shown, is_job_exact = hand_out(job)
+      list[i], are_exact = shown, are_exact and is_job_exact
+    end
+  end
+  if not list[1] then
+    return { jobs = list }, is_denied and dead or nil
+  elseif are_exact then
+    schema.rendered(list)
+  end
+  return { jobs = list, visibility = taken[1].visibility, timeout = queue.policy.timeout, keeps_results = is_kept }
+end
+
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
 local function reserve(call, request)
   local _ <close> = trace.is_on and trace.suppress() -- The caller makes the spans of these attempts.
-  local queue, list = call:open("queue", request), {}
+  local queue = call:open("queue", request)
   call:reach("dead_letters", queue.internal.dead_letter_queue(queue))
   local taken = call:wait(request.wait, function(seconds)
     local leased, err = queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility, worker = request.worker })
@@ -147,31 +195,17 @@ local function reserve(call, request)
     return (must(leased, err))
   end)
   call:keep_handle()
-  local dead = queue.internal.dead_letter_queue(queue) -- the options may have changed during the wait
-  local is_denied = dead and not call:may("dead_letters", dead)
-  local is_kept, are_exact = nil, true
-  for i, job in ipairs(taken or {}) do
-    is_kept = job.is_kept or is_kept
-    if call.has_left or is_denied then
-      job:give_back()
-    else
-      local shown, is_job_exact = hand_out(job)
-      list[i], are_exact = shown, are_exact and is_job_exact
-    end
-  end
-  call:reach("dead_letters", dead)
-  local first = list[1] and taken and taken[1]
-  if not first then
-    return { jobs = list }
-  elseif are_exact then
-    schema.rendered(list)
-  end
-  return { jobs = list, visibility = first.visibility, timeout = queue.policy.timeout, keeps_results = is_kept }
+  local answer, denied = deliver(call, queue, taken or {})
+  call:reach("dead_letters", denied) -- The options may have changed during the wait.
+  return answer
 end
 
 ---@param answer table Of a reserve.
----@return table preface
+---@return table|nil preface
 local function announce_leases(answer)
+  if not (answer.jobs and answer.jobs[1]) then -- An ack can be long without jobs.
+    return nil
+  end
   local leases = lists.pluck(answer.jobs, "lease")
   return { arriving = { leases = leases, visibility = answer.visibility } }
 end
@@ -298,6 +332,44 @@ local function acknowledge(call, request)
   return { lost = lost }
 end
 
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function ack(call, request)
+  local results = request.results
+  if not (results or request.not_kept or call.caller.key) then
+    return acknowledge(call, request)
+  end
+  check_results(request)
+  -- An ack without options takes a short path in C, which does not look for a reason.
+  return finish(call, request, "ack", (results or request.not_kept) and function(i)
+    return is_given(results, i) and { result = results[i] } or {}
+  end)
+end
+
+---Only the ack can fail this request. If the reserve would wait or fail, there are no jobs, and the caller's next reserve learns why.
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function ack_and_reserve(call, request)
+  if call.caller.key then
+    fail("invalid", "an ack with 'reserve' takes no Idempotency-Key; send it without one, or reserve in a request of its own")
+  end
+  local queue = call:open("queue", request)
+  local dead = queue.internal.dead_letter_queue(queue)
+  local is_allowed = not dead or call:may_reach("dead_letters", dead)
+  local pending <close> = is_allowed and queue.internal.begin_reserve(queue, request.reserve)
+  if not pending then
+    return { lost = ack(call, request).lost, jobs = {} }
+  end
+  local _ <close> = call:watch_caller()
+  local lost = ack(call, request).lost
+  local answer = deliver(call, queue, pending:take())
+  answer.lost = lost
+  call.has_left = false -- No reserve was canceled, so the handle need not outlast the call.
+  return answer
+end
+
 ---@type table<string, table>
 return {
   job_put = {
@@ -318,48 +390,27 @@ return {
     route = "POST /v1/queues/{name}/reserve", rights = { name = "write", dead_letters = "write" },
     audit = "never",
     summary = "Lease the next jobs. With `wait` it is a long poll, which ends with the first job.",
-    request = schema.object({ name = NAME, count = schema.integer("At most this many. Default 1.", 1, BATCH_MAX), visibility = VISIBILITY,
-      wait = schema.seconds("Seconds to wait for a job. Default 0.", 0, 20),
-      worker = schema.text("A name for this worker, which `get` shows as the holder of its jobs.", 64) }, "name"),
-    answer = schema.object({ jobs = schema.list("Empty if there is none.", schema.object({
-      lease = schema.text("For ack, nack and extend, at any member."), id = schema.bytes(ID), key = schema.bytes(""), body = BODY,
-      attempts = schema.integer("With this attempt."), fence = schema.integer("Rises with each lease."),
-      error = schema.bytes("Why the last attempt failed."), tenant = schema.bytes(""),
-      unique_key = schema.text("For other systems: the same at each attempt, and unlike that of any other job."),
-      idempotency_key = schema.bytes("Only the job of a workflow's run has it, and it equals `unique_key`. Use that field."),
-      trace_id = schema.text("Of its trace, if it has one."), traceparent = schema.text("The W3C context of its put."),
-      tracestate = schema.text(""),
-    }, "lease", "id", "body", "attempts", "fence")),
-    visibility = { type = "number", description = "The seconds of the leases, if there are jobs." },
-    timeout = { type = "number", description = "The queue's option: the seconds after which a worker should nack its job." },
-    arriving = schema.object({
-      leases = schema.list("An answer above 16 KiB begins with its leases, to extend while the jobs arrive.", schema.text("")),
-      visibility = { type = "number", description = "The seconds of the leases." },
-    }, "leases", "visibility"),
-    keeps_results = schema.boolean("True if the result of any of these jobs is wanted.") }, "jobs"),
+    request = schema.object({ name = NAME, count = COUNT, visibility = VISIBILITY, worker = WORKER,
+      wait = schema.seconds("Seconds to wait for a job. Default 0.", 0, 20) }, "name"),
+    answer = schema.object(RESERVED, "jobs"),
     run = reserve, preface = announce_leases,
   },
   job_ack = {
-    route = "POST /v1/queues/{name}/ack", rights = { name = "write" }, errors = { "fenced" }, is_atomic = true,
+    route = "POST /v1/queues/{name}/ack", rights = { name = "write", dead_letters = "write" }, errors = { "fenced" }, is_atomic = true,
     audit = "never",
     summary = "Finish jobs.",
     request = schema.object({ name = NAME, leases = LEASES,
       results = schema.list("For each lease a result, or null. A queue with the option `keep` keeps them, up to 256 KiB each.", {}),
       not_kept = schema.list("For each lease null, or why its result cannot be sent. That job is done, and a run that awaits it is stuck.",
         { type = { "string", "null" } }),
+      reserve = tables.merged(schema.object({ count = COUNT, visibility = VISIBILITY, worker = WORKER }),
+        { description = "Also lease the next jobs, if that needs no wait. The answer then has the fields of a reserve." }),
     }, "name", "leases"),
-    answer = LOST,
+    answer = schema.object(tables.merged(LOST.properties, RESERVED), "lost"),
     run = function(call, request)
-      local results = request.results
-      if not (results or request.not_kept or call.caller.key) then
-        return acknowledge(call, request)
-      end
-      check_results(request)
-      -- An ack without options takes a short path in C, which does not look for a reason.
-      return finish(call, request, "ack", (results or request.not_kept) and function(i)
-        return is_given(results, i) and { result = results[i] } or {}
-      end)
+      return (request.reserve and ack_and_reserve or ack)(call, request)
     end,
+    preface = announce_leases,
   },
   job_snooze = {
     route = "POST /v1/queues/{name}/snooze", rights = { name = "write" }, errors = { "fenced" }, is_atomic = true,

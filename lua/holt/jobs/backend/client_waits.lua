@@ -200,6 +200,14 @@ local function await_grant(self, deadline, is_over)
   return (self.waiters:wait(deadline, { is_over = is_over }))
 end
 
+---A turn that needs no wait. A client does not see the items, so only a rate stands against it.
+---@return holt.ClientTurn|nil
+function Waits:try(_)
+  if not has_rate(self) and not is_unfit(self.queue.node) then
+    return self:new_turn()
+  end
+end
+
 ---Wait for a turn. There is none at the deadline, once the handle is closed, or when `is_over`.
 ---@param deadline number
 ---@param is_over? fun(): boolean

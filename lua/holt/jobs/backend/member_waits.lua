@@ -1,6 +1,7 @@
 --- How the tasks of a member's handle wait for items of its queue: at holt.jobs.dispatcher. holt.jobs.backend.client_waits has the same
 -- methods for a client.
 -- @module holt.jobs.backend.member_waits
+local core = require("holt.core")
 local dispatchers = require("holt.jobs.dispatcher")
 local defer = require("holt.util.defer")
 
@@ -11,7 +12,7 @@ local SPARES_MAX = 128
 ---The permission to ask the cluster once. A report ends the turn, and so does closing it.
 ---@class holt.Turn
 ---@field package waits holt.MemberWaits
----@field package dispatcher holt.Dispatcher|false False once the turn has ended.
+---@field package dispatcher holt.Dispatcher|false False once the turn has ended, and if the queue had no dispatcher.
 ---@field package covered integer The items that it covers.
 local Turn = {}
 Turn.__index = Turn
@@ -36,9 +37,11 @@ end
 ---@param taken integer How many items the task has got.
 ---@param retry_after? number
 function Turn:report(outcome, taken, retry_after)
-  local dispatcher = self.dispatcher --[[@as holt.Dispatcher]]
-  self.dispatcher = false
-  dispatcher:end_turn(self.waits.rate, self.covered, outcome, taken, retry_after)
+  local dispatcher = self.dispatcher
+  if dispatcher then
+    self.dispatcher = false
+    dispatcher:end_turn(self.waits.rate, self.covered, outcome, taken, retry_after)
+  end
 end
 
 function Turn:__close()
@@ -83,6 +86,24 @@ function Waits:new_turn()
   return new_turn(self, false, 0)
 end
 
+---A turn that needs no wait: the member sees an item, and no pause, rate or older waiter stands against it.
+---@param wanted integer The most items that the task takes.
+---@return holt.Turn|nil
+function Waits:try(wanted)
+  local queue = self.queue
+  if self.dispatcher or dispatchers.find(queue.node, queue.name, self.is_pop) then
+    local dispatcher = self.dispatcher or open(self)
+    local verdict, covered = dispatcher:try(queue[1], self.rate, wanted)
+    return verdict == "turn" and new_turn(self, dispatcher, covered) or nil
+  end
+  -- No task waits at this member. A dispatcher for this one turn would cost more than its command.
+  local state, supply, stored_rate = core.queue_supply(queue[1], self.is_pop)
+  local is_paced = (stored_rate or self.rate) > 0
+  if state == "open" and supply > 0 and not is_paced then
+    return new_turn(self, false, 0)
+  end
+end
+
 ---Wait for a turn. There is none at the deadline, once the handle is closed, or when `is_over`.
 ---@param deadline number
 ---@param is_over? fun(): boolean
@@ -93,6 +114,10 @@ function Waits:wait(deadline, is_over, wanted, is_eager)
   local queue = self.queue
   if queue.closed then
     return nil
+  end
+  local turn = is_eager and not self.dispatcher and self:try(wanted)
+  if turn then
+    return turn
   end
   local dispatcher = self.dispatcher or open(self)
   local verdict, covered = dispatcher:try(queue[1], self.rate, wanted, is_eager)
