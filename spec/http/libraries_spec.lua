@@ -273,6 +273,81 @@ for language, driver in pairs(DRIVERS) do
       assert.same({ "ready", 0 }, { job.state, job.attempts })
     end)
 
+    describe("whose acks take a reserve along", function()
+      -- The member notes each ack of this queue in `acks`. The Lua of `before` runs before it does the ack.
+      local function prepare(queue, count, before)
+        open(queue, "visibility = 600")
+        for n = 1, count do
+          put(queue, "j" .. n, { size = 1 })
+        end
+        nodes.n1:eval(([[
+          local operation = require("holt.api").by_name.job_ack
+          local run = operation.run
+          acks = {}
+          function operation.run(call, request)
+            if request.name == %q then
+              table.insert(acks, request.reserve and request.reserve.count or 0)
+              %s
+            end
+            return run(call, request)
+          end]]):format(queue, before or ""))
+      end
+
+      local function await_all(queue)
+        nodes.n1:wait_for(("left(%q) == 0"):format(queue))
+      end
+
+      it("asks only for as many jobs as it has idle handlers", function()
+        prepare("chain", 4)
+        nodes.n1:eval("assert(node:queue('chain'):put({ sleep = 600 }, { id = 'slow', priority = 9 }))")
+        local worker = start("work", "chain", { workers = 2, drain = 0 })
+        nodes.n1:wait_for("left('chain') == 1")
+        assert.same({ 1, 1, 1, 1 }, nodes.n1:eval("acks"))
+        assert.equal(0, (worker:stop()))
+      end)
+
+      it("gives back the job that arrives after its stop, without spending an attempt", function()
+        -- The ack waits until the stop has given the slow job back, so its reserve gets that job again.
+        prepare("ending", 1, [[repeat holt.sleep(0.01) until node:queue("ending"):get("slow").state == "ready"]])
+        put("ending", "slow", { sleep = 600 })
+        local worker = start("work", "ending", { workers = 2, drain = 0 })
+        worker:wait_output("began slow")
+        nodes.n1:wait_for("acks[1]")
+        assert.equal(0, (worker:stop()))
+        nodes.n1:wait_for("node:queue('ending'):get('slow').state == 'ready'")
+        assert.equal(0, nodes.n1:eval("node:queue('ending'):get('slow').attempts"))
+        assert.equal(1, select(2, worker:output():gsub("began slow", "")))
+      end)
+
+      it("repeats only the ack after a lost answer, and gets that job when its lease has ended", function()
+        prepare("unheard", 3, [[
+          if #acks == 1 then
+            request.reserve.visibility = 0.05
+            run(call, request)
+            call.caller.connection.stream:close(true)
+            return { lost = {} }
+          end]])
+        local worker = start("work", "unheard")
+        local first, second = result("unheard", "j1", "j2")
+        assert.same({ 1, 2 }, { first.value.attempts, second.value.attempts })
+        assert.same({ 1, 0 }, { table.unpack(nodes.n1:eval("acks"), 1, 2) })
+        await_all("unheard")
+        assert.equal(0, (worker:stop()))
+      end)
+
+      it("goes on without them at a member that does not know the field", function()
+        prepare("older", 3, [[
+          if request.reserve then
+            require("holt.api.call").fail("invalid", "there is no field 'reserve'; there are: leases, name, not_kept, results")
+          end]])
+        local worker = start("work", "older")
+        await_all("older")
+        assert.same({ 1, 0, 0, 0 }, nodes.n1:eval("acks"))
+        assert.equal(0, (worker:stop()))
+        assert.not_matches("holt:", worker:output())
+      end)
+    end)
+
     it("gives a handler the unique key of a run's job, and fails one that reads the idempotency key", function()
       open("keys", "keep = 60, attempts = 1")
       put("keys", "plain", { tells_key = true })

@@ -950,6 +950,10 @@ var Declaration = class {
     this.body = body;
     this.#warn = warn2;
   }
+  /** Whether `store` would send it now. */
+  get isDue() {
+    return now() >= this.#dueAt;
+  }
   /** Have the next `store` send it again. */
   renew() {
     this.#dueAt = 0;
@@ -960,7 +964,7 @@ var Declaration = class {
    * @param {Members} members @param {GoesOn} [goesOn]
    */
   async store(members, goesOn = () => true) {
-    if (now() < this.#dueAt) return;
+    if (!this.isDue) return;
     try {
       const outgoing = { method: "POST", path: `${this.#path}/declare`, body: this.body };
       await members.send(outgoing, { goesOn: (error, haveAllFailed) => error.code !== "full" && goesOn(error, haveAllFailed) });
@@ -1245,6 +1249,10 @@ var Declaration = class {
     this.body = body;
     this.#warn = warn;
   }
+  /** Whether \`store\` would send it now. */
+  get isDue() {
+    return now() >= this.#dueAt;
+  }
   /** Have the next \`store\` send it again. */
   renew() {
     this.#dueAt = 0;
@@ -1255,7 +1263,7 @@ var Declaration = class {
    * @param {Members} members @param {GoesOn} [goesOn]
    */
   async store(members, goesOn = () => true) {
-    if (now() < this.#dueAt) return;
+    if (!this.isDue) return;
     try {
       const outgoing = { method: "POST", path: \`\${this.#path}/declare\`, body: this.body };
       await members.send(outgoing, { goesOn: (error, haveAllFailed) => error.code !== "full" && goesOn(error, haveAllFailed) });
@@ -1733,6 +1741,12 @@ var Keeper = class {
   #cutAt = Infinity;
   // the end of \`drain\`, once the worker stops
   #isTaking = true;
+  #isReserving = false;
+  // One reserve is in flight at a time: a long poll, or that of an ack.
+  /** @type {string | undefined} The lease whose ack is about to be sent with a reserve. */
+  #reserveWith;
+  #canAckReserve = true;
+  // A member of 0.9.0 refuses that field.
   #isGathering = false;
   // The next reserve waits for a word from the handlers' thread.
   #isCutOff = false;
@@ -1793,6 +1807,7 @@ var Keeper = class {
       const lease = this.#held.get(text);
       this.#running--;
       this.#lost.delete(text);
+      if (lease && outcome.verb === "ack") this.#planReserve(text);
       if (lease) this.#end(lease, outcome);
       else this.#letGo(text);
     }
@@ -1801,14 +1816,51 @@ var Keeper = class {
   #stop() {
     this.#cutAt = Math.min(this.#cutAt, now() + this.#settings.drain);
   }
+  /** How many jobs the next reserve asks for. */
+  #room() {
+    const { workers } = this.#settings;
+    return Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
+  }
+  /** An ack that waits for no other outcome takes the next reserve along, which saves a request for each job. @param {string} text */
+  #planReserve(text) {
+    if (!this.#canAckReserve || this.#isReserving || this.#reporting > 0) return;
+    if (this.#declaration && (this.#declaration.isDue || this.#outageCount !== this.#members.outageCount)) return;
+    this.#isReserving = true;
+    this.#reserveWith = text;
+  }
+  /**
+   * It makes one attempt, so that only \`#take\` deals with an outage. If it returns nothing, the ack is sent alone.
+   * @param {string} path @param {string} fields Of the ack. @param {number} silence @returns {Promise<Reply | undefined>}
+   */
+  async #ackAndReserve(path, fields, silence) {
+    const { visibility, name } = this.#settings;
+    const count = this.#room();
+    this.#reserveWith = void 0;
+    try {
+      if (count <= 0 || this.#cutAt < Infinity) return void 0;
+      const body = \`{\${fields},"reserve":\${JSON.stringify({ count, visibility, worker: name })}}\`;
+      const outgoing = { method: "POST", path, body, onLate: this.#giveBack, onArriving: this.#expect };
+      const reply = await this.#members.send(outgoing, { silence, goesOn: () => false });
+      if (reply.answer.jobs.length > 0) this.#admit(reply, this.#cutAt === Infinity);
+      return reply;
+    } catch (error) {
+      if (!(error instanceof HoltError) || error.code === "fenced") throw error;
+      if (error.message.includes("no field 'reserve'")) this.#canAckReserve = false;
+      return void 0;
+    } finally {
+      this.#isReserving = false;
+      this.#wake();
+    }
+  }
   async #take() {
-    const { path, workers, visibility, name } = this.#settings;
+    const { path, visibility, name } = this.#settings;
     while (this.#cutAt === Infinity) {
-      const count = Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
-      if (count <= 0 || this.#isGathering) {
+      const count = this.#room();
+      if (count <= 0 || this.#isGathering || this.#isReserving) {
         await new Promise((resolve) => this.#wake = () => resolve(void 0));
         continue;
       }
+      this.#isReserving = true;
       try {
         if (this.#declaration) await this.#declare(this.#declaration);
         const body = JSON.stringify({ count, wait: POLL, visibility, worker: name });
@@ -1825,6 +1877,8 @@ var Keeper = class {
         if (isTransient(error) || error.code === "codec") continue;
         this.#error = error;
         this.#stop();
+      } finally {
+        this.#isReserving = false;
       }
     }
     this.#isTaking = false;
@@ -2010,14 +2064,19 @@ var Keeper = class {
     return this.#batches.add(key, { text, result }, result ? Buffer.byteLength(result) : 0, async (items) => {
       const leases = items.map((item) => item.text);
       const results = items.some((item) => item.result) && \`"\${resultField}":[\${items.map((item) => item.result ?? "null")}]\`;
-      const body = \`{\${[\`"leases":\${JSON.stringify(leases)}\`, fields, results].filter(Boolean)}}\`;
-      const outgoing = { method: "POST", path: \`\${this.#settings.path}/\${verb}\`, body };
-      const { answer } = await this.#members.send(outgoing, { silence: Math.min(SILENCE, visibility / 4), goesOn }).catch((error) => {
-        if (error.code !== "fenced") throw error;
-        return { answer: { lost: leases } };
-      });
-      const lost = new Set(answer.lost);
-      return leases.map((each) => !lost.has(each));
+      const all = [\`"leases":\${JSON.stringify(leases)}\`, fields, results].filter(Boolean).join(",");
+      const path = \`\${this.#settings.path}/\${verb}\`;
+      const silence = Math.min(SILENCE, visibility / 4);
+      try {
+        const hasReserve = verb === "ack" && leases[0] === this.#reserveWith;
+        let reply = hasReserve ? await this.#ackAndReserve(path, all, silence) : void 0;
+        reply ??= await this.#members.send({ method: "POST", path, body: \`{\${all}}\` }, { silence, goesOn });
+        const lost = new Set(reply.answer.lost);
+        return leases.map((each) => !lost.has(each));
+      } catch (error) {
+        if (!(error instanceof HoltError) || error.code !== "fenced") throw error;
+        return leases.map(() => false);
+      }
     });
   }
 };

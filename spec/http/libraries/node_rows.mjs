@@ -265,11 +265,13 @@ const ROWS = {
   async gathered() {
     const counts = [];
     const server = http.createServer(async (request, response) => {
-      const { count } = await json(request);
+      const fields = await json(request);
+      const { count } = fields.reserve ?? fields;
       if (!count) return response.end('{"lost":[]}');
       if (counts.push(count) > 2) return server.emit("asked");
       const leases = counts.length === 1 ? ["quick", "fast", "rapid"] : ["stuck", "hung", "frozen"];
-      response.end(JSON.stringify({ jobs: leases.map((lease) => ({ lease, id: lease, body: counts.length })), visibility: 600 }));
+      const jobs = leases.map((lease) => ({ lease, id: lease, body: counts.length }));
+      response.end(JSON.stringify({ lost: [], jobs, visibility: 600 }));
     }).listen(0, "127.0.0.1");
     await once(server, "listening");
     const handler = (job) => (job.body === 1 ? undefined : new Promise(() => {}));

@@ -5,7 +5,7 @@ from queue import SimpleQueue
 from urllib.parse import urlsplit
 
 import holt
-from holt import _http, _io, _lost
+from holt import _http, _io, _lost, _threads
 
 name = sys.argv[1]
 client, waiting = holt.connect(), holt.AsyncClient()
@@ -26,6 +26,27 @@ def code_of(call, *args, **options):
         call(*args, **options)
     except holt.HoltError as error:
         return error.code
+
+
+def resting_thread():
+    started, start = [], _threads.start
+    _threads.start = lambda target: started.append(target) or start(target)
+    _threads._REST = 600
+    for n in range(20):
+        queue.put(n)
+        while not _threads._resting[os.getpid()]:
+            time.sleep(0.001)
+    assert len(started) == 1
+    _threads._REST = 0.01
+    if (child := os.fork()) == 0:
+        os._exit(0 if queue.put(20, id="child") == "child" else 1)
+    assert os.waitpid(child, 0)[1] == 0
+    for n in range(21, 40):  # Some of these meet the thread as it ends.
+        queue.put(n)
+        time.sleep(0.01)
+    while threading.active_count() > 1:
+        time.sleep(0.01)
+    assert queue.counts()["ready"] == 40
 
 
 async def crowd():

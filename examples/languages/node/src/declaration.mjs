@@ -34,6 +34,11 @@ export class Declaration {
     this.#warn = warn;
   }
 
+  /** Whether `store` would send it now. */
+  get isDue() {
+    return now() >= this.#dueAt;
+  }
+
   /** Have the next `store` send it again. */
   renew() {
     this.#dueAt = 0;
@@ -45,7 +50,7 @@ export class Declaration {
    * @param {Members} members @param {GoesOn} [goesOn]
    */
   async store(members, goesOn = () => true) {
-    if (now() < this.#dueAt) return;
+    if (!this.isDue) return;
     try {
       const outgoing = { method: "POST", path: `${this.#path}/declare`, body: this.body };
       await members.send(outgoing, { goesOn: (error, haveAllFailed) => error.code !== "full" && goesOn(error, haveAllFailed) });

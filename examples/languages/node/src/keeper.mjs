@@ -60,6 +60,10 @@ class Keeper {
   #reporting = 0; // outcomes that the cluster has not confirmed
   #cutAt = Infinity; // the end of `drain`, once the worker stops
   #isTaking = true;
+  #isReserving = false; // One reserve is in flight at a time: a long poll, or that of an ack.
+  /** @type {string | undefined} The lease whose ack is about to be sent with a reserve. */
+  #reserveWith;
+  #canAckReserve = true; // A member of 0.9.0 refuses that field.
   #isGathering = false; // The next reserve waits for a word from the handlers' thread.
   #isCutOff = false; // a warning has said that no member answers
   #hasDroppedResult = false; // A warning has said that a result was not kept.
@@ -121,6 +125,7 @@ class Keeper {
       const lease = this.#held.get(text);
       this.#running--;
       this.#lost.delete(text);
+      if (lease && outcome.verb === "ack") this.#planReserve(text);
       if (lease) this.#end(lease, outcome);
       else this.#letGo(text);
     }
@@ -131,14 +136,54 @@ class Keeper {
     this.#cutAt = Math.min(this.#cutAt, now() + this.#settings.drain);
   }
 
+  /** How many jobs the next reserve asks for. */
+  #room() {
+    const { workers } = this.#settings;
+    return Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
+  }
+
+  /** An ack that waits for no other outcome takes the next reserve along, which saves a request for each job. @param {string} text */
+  #planReserve(text) {
+    if (!this.#canAckReserve || this.#isReserving || this.#reporting > 0) return;
+    if (this.#declaration && (this.#declaration.isDue || this.#outageCount !== this.#members.outageCount)) return;
+    this.#isReserving = true;
+    this.#reserveWith = text;
+  }
+
+  /**
+   * It makes one attempt, so that only `#take` deals with an outage. If it returns nothing, the ack is sent alone.
+   * @param {string} path @param {string} fields Of the ack. @param {number} silence @returns {Promise<Reply | undefined>}
+   */
+  async #ackAndReserve(path, fields, silence) {
+    const { visibility, name } = this.#settings;
+    const count = this.#room();
+    this.#reserveWith = undefined;
+    try {
+      if (count <= 0 || this.#cutAt < Infinity) return undefined;
+      const body = `{${fields},"reserve":${JSON.stringify({ count, visibility, worker: name })}}`;
+      const outgoing = { method: "POST", path, body, onLate: this.#giveBack, onArriving: this.#expect };
+      const reply = await this.#members.send(outgoing, { silence, goesOn: () => false });
+      if (reply.answer.jobs.length > 0) this.#admit(reply, this.#cutAt === Infinity);
+      return reply;
+    } catch (error) {
+      if (!(error instanceof HoltError) || error.code === "fenced") throw error;
+      if (error.message.includes("no field 'reserve'")) this.#canAckReserve = false;
+      return undefined;
+    } finally {
+      this.#isReserving = false;
+      this.#wake();
+    }
+  }
+
   async #take() {
-    const { path, workers, visibility, name } = this.#settings;
+    const { path, visibility, name } = this.#settings;
     while (this.#cutAt === Infinity) {
-      const count = Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
-      if (count <= 0 || this.#isGathering) {
+      const count = this.#room();
+      if (count <= 0 || this.#isGathering || this.#isReserving) {
         await new Promise((resolve) => (this.#wake = () => resolve(undefined)));
         continue;
       }
+      this.#isReserving = true;
       try {
         if (this.#declaration) await this.#declare(this.#declaration);
         const body = JSON.stringify({ count, wait: POLL, visibility, worker: name });
@@ -155,6 +200,8 @@ class Keeper {
         if (isTransient(error) || error.code === "codec") continue; // one job's body
         this.#error = error;
         this.#stop();
+      } finally {
+        this.#isReserving = false;
       }
     }
     this.#isTaking = false;
@@ -357,14 +404,19 @@ class Keeper {
     return this.#batches.add(key, { text, result }, result ? Buffer.byteLength(result) : 0, async (items) => {
       const leases = items.map((item) => item.text);
       const results = items.some((item) => item.result) && `"${resultField}":[${items.map((item) => item.result ?? "null")}]`;
-      const body = `{${[`"leases":${JSON.stringify(leases)}`, fields, results].filter(Boolean)}}`;
-      const outgoing = { method: "POST", path: `${this.#settings.path}/${verb}`, body };
-      const { answer } = await this.#members.send(outgoing, { silence: Math.min(SILENCE, visibility / 4), goesOn }).catch((error) => {
-        if (error.code !== "fenced") throw error;
-        return { answer: { lost: leases } };
-      });
-      const lost = new Set(answer.lost);
-      return leases.map((each) => !lost.has(each));
+      const all = [`"leases":${JSON.stringify(leases)}`, fields, results].filter(Boolean).join(",");
+      const path = `${this.#settings.path}/${verb}`;
+      const silence = Math.min(SILENCE, visibility / 4);
+      try {
+        const hasReserve = verb === "ack" && leases[0] === this.#reserveWith;
+        let reply = hasReserve ? await this.#ackAndReserve(path, all, silence) : undefined;
+        reply ??= await this.#members.send({ method: "POST", path, body: `{${all}}` }, { silence, goesOn });
+        const lost = new Set(reply.answer.lost);
+        return leases.map((each) => !lost.has(each));
+      } catch (error) {
+        if (!(error instanceof HoltError) || error.code !== "fenced") throw error;
+        return leases.map(() => false);
+      }
     });
   }
 }

@@ -70,6 +70,10 @@ class Declaration:
         self._due_at = 0.0
         self._has_warned = False
 
+    def is_due(self) -> bool:
+        """Whether `store` would send it now."""
+        return now() >= self._due_at
+
     def renew(self) -> None:
         """Have the next `store` send it again."""
         self._due_at = 0.0
@@ -79,7 +83,7 @@ class Declaration:
 
         A producer may lack the permission, and workers must run while the state is full.
         """
-        if now() < self._due_at:
+        if not self.is_due():
             return
         try:
             await client._post_on(io, self._path + "/declare", self._body, _until_full(goes_on))

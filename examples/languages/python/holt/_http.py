@@ -14,6 +14,9 @@ from ._io import PIECE_BYTES, Io, T
 Preview = Callable[[bytearray], bool]
 
 _HEAD_BYTES_MAX = 64 * 1024
+_STATUS_LINE = re.compile(rb"http/1\.[01] (\d{3})( .*)?")
+_CHUNK_LINE = re.compile(rb"([0-9a-fA-F]{1,15}) *(;.*)?")
+_LENGTH = re.compile(rb"(\d{1,18})")
 _sockets: WeakSet[socket.socket] = WeakSet()
 
 
@@ -80,19 +83,19 @@ class Connection:
         for line in lines:
             name, _, value = line.partition(b":")
             headers[name] = value.strip()
-        return _number(rb"http/1\.[01] (\d{3})( .*)?", first), headers
+        return _number(_STATUS_LINE, first), headers
 
     async def _read_body(self, headers: dict[bytes, bytes]) -> bytes:
         if b"chunked" in headers.get(b"transfer-encoding", b""):
             body = bytearray()
-            while size := _number(rb"([0-9a-fA-F]{1,15}) *(;.*)?", await self._read_until(b"\r\n"), 16):
+            while size := _number(_CHUNK_LINE, await self._read_until(b"\r\n"), 16):
                 body += (await self._read(size + 2))[:size]
                 self._show(body)
             while await self._read_until(b"\r\n"):
                 pass
             return bytes(body)
         if b"content-length" in headers:
-            return await self._read(_number(rb"(\d{1,18})", headers[b"content-length"]))
+            return await self._read(_number(_LENGTH, headers[b"content-length"]))
         with suppress(ConnectionError, ssl.SSLEOFError):
             while True:
                 await self._fill()
@@ -142,8 +145,8 @@ class Connection:
                 self._incoming.write_eof()
 
 
-def _number(pattern: bytes, text: bytes, base: int = 10) -> int:
-    if found := re.fullmatch(pattern, text):
+def _number(pattern: re.Pattern[bytes], text: bytes, base: int = 10) -> int:
+    if found := pattern.fullmatch(text):
         return int(found[1], base)
     raise OSError("the answer is not HTTP")
 

@@ -7,7 +7,6 @@ import random
 import re
 import ssl
 import string
-import uuid
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -79,10 +78,13 @@ def _duration(path: str, fields: Fields) -> float:
     if isinstance(fields, str) and any(name in fields for name in ('"wait"', '"timeout"', '"holders"', '"majority"')):
         with suppress(ValueError):
             fields = json.loads(fields)
-    given = dict(parse_qsl(path.partition("?")[2])) | dict(fields if isinstance(fields, Mapping) else {})
+    given: dict[str, Any] = dict(parse_qsl(path.partition("?")[2])) if "?" in path else {}
+    if isinstance(fields, Mapping):
+        given.update(fields)
     for name in ("wait", "timeout"):
-        with suppress(KeyError, TypeError, ValueError):  # The member reports a wrong field.
-            return min(_WAIT_MAX, max(0, float(given[name])))
+        if name in given:
+            with suppress(TypeError, ValueError):  # The member reports a wrong field.
+                return min(_WAIT_MAX, max(0, float(given[name])))
     return _WAIT_MAX if _runs_handlers(path) or given.get("holders") or given.get("majority") else 0
 
 
@@ -130,7 +132,7 @@ class Members:
             query = {name: item if isinstance(item, str | bytes) else encode(item) for name, item in fields.items() if item is not None}
             path += ("&" if "?" in path else "?") + urlencode(query)
         if once and method != "GET":
-            headers["Idempotency-Key"] = str(uuid.uuid4())
+            headers["Idempotency-Key"] = os.urandom(16).hex()
             headers["Idempotency-TTL"] = str(math.ceil(min(3600, max(300, 2 * (self.timeout + wait)))))
         return _Request(method, path, headers, body, wait + len(body) / _SLOW_BYTES_PER_SECOND)
 

@@ -5,12 +5,15 @@ import os
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 
 Task = Callable[[], object]
 
+_REST = 1.0  # Seconds for which a thread of `start_surely` waits for another task.
+
 _loops: dict[int, asyncio.AbstractEventLoop] = {}  # By process, because of fork.
 _spares: dict[int, SimpleQueue[Task]] = {}
+_resting: dict[int, list[SimpleQueue[Task]]] = {}  # The inboxes of the threads that wait so.
 
 
 def start(target: Task) -> None:
@@ -45,10 +48,34 @@ def keep_spare() -> None:
         start(serve)
 
 
+def _serve_and_rest(inbox: SimpleQueue[Task], resting: list[SimpleQueue[Task]]) -> None:
+    task = inbox.get()
+    while True:
+        task()
+        del task  # It would keep its client alive.
+        resting.append(inbox)
+        try:
+            task = inbox.get(timeout=_REST)
+        except Empty:
+            with suppress(ValueError):  # A caller has just taken this inbox, and its task follows.
+                resting.remove(inbox)
+                return
+            task = inbox.get()
+
+
 def start_surely(target: Task) -> None:
-    """If no thread can be started, the spare thread runs `target`, or else the caller."""
+    """Run `target` in a resting thread or a new one. If none can be started, the spare thread runs it, or else the caller.
+
+    It takes no lock, so a signal handler may call it at any time.
+    """
+    resting = _resting.setdefault(os.getpid(), [])
+    with suppress(IndexError):
+        resting.pop().put(target)
+        return
+    inbox: SimpleQueue[Task] = SimpleQueue()
+    inbox.put(target)
     try:
-        start(target)
+        start(lambda: _serve_and_rest(inbox, resting))
     except RuntimeError:
         if spare := _spares.get(os.getpid()):
             spare.put(target)

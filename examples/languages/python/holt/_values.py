@@ -32,7 +32,12 @@ def _is_plain(value: object) -> bool:
     elif isinstance(value, float):
         return math.isfinite(value)
     elif isinstance(value, dict):
-        return all([_is_plain_key(key) & _is_plain(item) for key, item in value.items()])
+        is_plain = True
+        for key, item in value.items():
+            if type(key) is not str or not key.isascii():  # Most keys need no call.
+                is_plain &= _is_plain_key(key)
+            is_plain &= _is_plain(item)
+        return is_plain
     elif isinstance(value, list | tuple):
         return all([_is_plain(item) for item in value])
     elif isinstance(value, bytes | bytearray | memoryview):

@@ -13,7 +13,7 @@ from collections.abc import AsyncGenerator, Generator
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from . import _signals
 from ._batches import BATCH_MAX, Batches
@@ -69,6 +69,7 @@ class _Lease(_Claim):
         self.timeout, self.has_result = timeout, has_result
         self.began = self.renewed
         self.due = self.renewed + (timeout or math.inf)
+        self.reserved: tuple[dict[str, Any], float] | None = None  # The answer to the reserve of its ack, and when that was sent.
 
 
 class Worker:
@@ -83,12 +84,15 @@ class Worker:
         self._workers, self._drain, self._timeout = options.workers, options.drain, options.timeout
         self._pid = os.getpid()
         name = options.name or f"{socket.gethostname()[:48]}:{self._pid}"
-        self._reserve = {"wait": _POLL, "visibility": options.visibility, "worker": name}
+        self._reserve = {"visibility": options.visibility, "worker": name}
         self._declaration = options.declaration
         self._outage_count = client._outage_count  # The client's count when the options were last declared.
         self._batches = Batches()
         self._runner = Runner(queue, handler, host)
-        self._changed = threading.Condition()  # guards the next seven
+        self._lock = threading.RLock()
+        self._may_take = threading.Condition(self._lock)  # It wakes only `_take`.
+        self._changed = threading.Condition(self._lock)  # guards the next eight
+        self._reserver: _Lease | Literal["poll"] | None = None  # One reserve is in flight at a time: a long poll, or that of a job's ack.
         self._arriving: list[_Claim] = []  # of jobs that are being downloaded
         self._held: set[_Lease] = set()
         self._revoked: set[_Lease] = set()  # of canceled jobs whose handlers still run
@@ -97,6 +101,7 @@ class Worker:
         self._reporting: set[_Lease] = set()  # whose outcomes the cluster has not confirmed
         self._cut_at = math.inf  # the end of `drain`, once the worker stops
         self._is_taking = True
+        self._can_ack_reserve = True  # A member of 0.9.0 refuses that field.
         self._watch_at = 0.0  # the earliest time of the next poll for cancels
         self._is_cut_off = False  # a warning has said that no member answers
         self._has_dropped_result = False  # A warning has said that a result was not kept.
@@ -130,7 +135,12 @@ class Worker:
     def _stop(self) -> None:
         with self._changed:
             self._cut_at = min(self._cut_at, now() + self._drain)
-            self._changed.notify_all()
+            self._notify()
+
+    def _notify(self) -> None:
+        self._changed.notify_all()
+        if self._is_stopping() or self._is_poll_due():
+            self._may_take.notify()
 
     def _is_stopping(self) -> bool:
         return self._cut_at < math.inf
@@ -141,21 +151,68 @@ class Worker:
     def _room(self) -> int:
         return min(self._workers - self._running, 2 * self._workers - self._running - len(self._reporting), BATCH_MAX)
 
+    def _is_poll_due(self) -> bool:
+        return self._reserver is None and self._room() > 0
+
+    def _plan_reserve(self, lease: _Lease) -> None:
+        """An ack that waits for no other outcome takes the next reserve along, which saves a request for each job."""
+        if not self._can_ack_reserve or self._reserver or self._reporting:
+            return
+        if self._declaration and (self._declaration.is_due() or self._outage_count != self._client._outage_count):
+            return
+        self._reserver = lease
+
+    def _ack_and_reserve(self, lease: _Lease, fields: str, silence: float) -> dict[str, Any] | None:
+        """It makes one attempt, so that only `_take` deals with an outage. If it returns None, the ack is sent alone."""
+        with self._changed:
+            count = 0 if self._is_stopping() else self._room()
+        if count > 0:
+            body = "{" + fields + ',"reserve":' + encode(self._reserve | {"count": count}) + "}"
+            asked = now()
+            try:
+                answer: dict[str, Any] = self._client._post(
+                    self._path + "/ack", body, silence=silence, goes_on=lambda *_: False, preview=self._preview
+                )
+                lease.reserved = (answer, asked)
+                return answer
+            except HoltError as error:
+                if error.code == "fenced":
+                    raise
+                if "no field 'reserve'" in error.message:
+                    self._can_ack_reserve = False
+        with self._changed:
+            self._end_reserve(lease)
+            self._notify()
+        return None
+
+    def _end_reserve(self, lease: _Lease) -> None:
+        """The jobs begin only once the ack has left `_reporting`, so that their own acks can reserve too."""
+        if self._reserver is lease:
+            self._reserver = None
+            self._arriving = []
+            if lease.reserved:
+                self._admit(*lease.reserved)
+
     def _take(self) -> None:
         while True:
             with self._changed:
-                self._changed.wait_for(lambda: self._is_stopping() or self._room() > 0)
+                if self._reserver == "poll":
+                    self._reserver = None
+                self._may_take.wait_for(lambda: self._is_stopping() or self._is_poll_due())
                 if self._is_stopping():
                     self._is_taking = False
                     return
-                fields = self._reserve | {"count": self._room()}
+                self._reserver = "poll"
+                fields = self._reserve | {"count": self._room(), "wait": _POLL}
             try:
                 self._declare()
                 asked = now()
                 answer = self._client._post(self._path + "/reserve", fields, goes_on=self._goes_on, preview=self._preview)
                 self._is_cut_off, self._arriving = False, []
                 if answer["jobs"]:
-                    self._admit(answer, min(now(), asked + _POLL))
+                    with self._changed:
+                        self._reserver = None
+                        self._admit(answer, min(now(), asked + _POLL))
                 else:
                     time.sleep(0.01)  # a member that stops or reloads ends each poll at once
             except _ContactLost:
@@ -212,7 +269,7 @@ class Worker:
                 else:
                     self._running += 1
                     self._runner.submit(lease.job, partial(self._finish, lease))
-            self._changed.notify_all()
+            self._notify()
 
     def _finish(self, lease: _Lease, result: Any, error: BaseException | None) -> None:
         outcome = self._judge(lease, result, error)
@@ -224,8 +281,10 @@ class Worker:
             self._running -= 1
             self._lost.discard(lease.job)
             self._let_go(lease)
+            if lease in self._held and outcome.verb == "ack":
+                self._plan_reserve(lease)
             self._end(lease, outcome)
-            self._changed.notify_all()
+            self._notify()
 
     def _judge(self, lease: _Lease, result: Any, error: BaseException | None) -> Step:
         job = lease.job
@@ -268,11 +327,12 @@ class Worker:
         return failure("fail", why)
 
     def _keep(self) -> None:
+        pause = threading.Condition(self._lock)  # Nothing notifies it, so this thread does not wake for each job.
         with self._changed:
             while (self._is_taking or self._held or self._revoked or self._reporting) and now() < self._cut_at + _LEAVING:
                 if self._runner.has_lost_tasks():
                     self._cut_at = min(self._cut_at, now())
-                    self._changed.notify_all()
+                    self._notify()
                 self._runner.grow()
                 for claim in [*self._arriving, *self._reporting]:
                     self._renew(claim)
@@ -283,7 +343,7 @@ class Worker:
                     for lease in list(self._revoked):
                         self._let_go(lease)
                 self._changed.wait_for(lambda: self._held or self._arriving or self._reporting or self._lost or self._is_stopping())
-                self._changed.wait_for(lambda: False, TICK)
+                pause.wait(TICK)
             if self._reporting:
                 self._warn(f"the cluster has not confirmed the end of {len(self._reporting)} jobs; they come again when their leases end")
         self._runner.close()
@@ -315,7 +375,7 @@ class Worker:
             self._warn(why + self._lost_stacks())
             self._error = HoltError("timeout", f"queue '{self._name}': {why}")
             self._cut_at = now()
-            self._changed.notify_all()
+            self._notify()
         elif self._lost.take_warning(now()):
             self._warn(self._lost.describe() + self._lost_stacks())
 
@@ -390,6 +450,7 @@ class Worker:
         error = answer.exception()
         with self._changed:
             self._reporting.remove(lease)
+            self._end_reserve(lease)
             if isinstance(error, HoltError) and is_transient(error) and not self._ended.is_set():
                 if error.code == "full" and not lease.lacks_room:
                     lease.lacks_room = True
@@ -403,7 +464,7 @@ class Worker:
                 self._warn(f"job {lease.job.id} may run again: {error}")
             elif not (answer.result() or lease.job.signal.is_set()):
                 self._warn(f"job {lease.job.id} was canceled, or may run again: its lease had ended before the {outcome.verb}")
-            self._changed.notify_all()
+            self._notify()
 
     def _submit(self, lease: _Claim, step: Step) -> Future[Any]:
         """The answer says whether the lease still held. A repeat does no harm, so these requests need no Idempotency-Key.
@@ -422,10 +483,16 @@ class Worker:
                 fields.append('"traceback":' + step.traceback)
             if any(result != "null" for result in results):
                 fields.append(f'"{step.result_field}":[' + ",".join(results) + "]")
-            path, body = f"{self._path}/{step.verb}", "{" + ",".join(filter(None, fields)) + "}"
+            joined = ",".join(filter(None, fields))
             silence = min(SILENCE, lease.visibility / 4)
             try:
-                lost = set(self._client._post(path, body, silence=silence, goes_on=goes_on)["lost"])
+                answer = None
+                reserver = self._reserver
+                if step.verb == "ack" and isinstance(reserver, _Lease) and reserver.text == leases[0]:
+                    answer = self._ack_and_reserve(reserver, joined, silence)
+                if answer is None:
+                    answer = self._client._post(f"{self._path}/{step.verb}", "{" + joined + "}", silence=silence, goes_on=goes_on)
+                lost = set(answer["lost"])
             except HoltError as error:
                 if error.code != "fenced":
                     raise
