@@ -5,10 +5,9 @@ local report = require("holt.cli.bench.report")
 
 local M = {}
 
-M.WORKLOADS = { "queue_mem_seq", "queue_mem_c64", "queue_work_c64", "queue_batch_64" }
+M.WORKLOADS = { "queue_mem_seq", "queue_mem_c64", "queue_work_c64", "queue_batch_64", "queue_batch_4x250" }
 
 local CALLERS = 64
-local BATCH = 64
 local THROTTLE = 0.001 -- seconds that a producer pauses when it is far ahead; waking all at each job would be measured too
 local OPTIMISTIC = { optimistic = true } -- The transactions of a batch read nothing, so they need no barrier.
 local BODY = ("x"):rep(64)
@@ -54,28 +53,34 @@ local function with_workers(queue, name, seconds)
   workers:close()
 end
 
--- One caller puts a batch, leases it and acknowledges it.
-local function in_batches(queue, name, seconds)
-  local jobs = report.concurrent(1, seconds, function(caller)
-    while not caller.is_over do
+-- Each caller puts a batch, leases one and acknowledges it.
+local function in_batches(queue, name, seconds, caller_count, batch_size)
+  local jobs = report.concurrent(caller_count, seconds, function(callers)
+    while not callers.is_over do
       assert(queue.node:txn(function(t)
-        for _ = 1, BATCH do
+        for _ = 1, batch_size do
           t:put(queue, BODY)
         end
       end, OPTIMISTIC))
-      local batch = assert(queue:reserve_many(BATCH))
+      local batch = assert(queue:reserve_many(batch_size))
       assert(queue.node:txn(function(t)
         for _, job in ipairs(batch) do
           t:ack(job)
         end
       end, OPTIMISTIC))
-      caller.done = caller.done + #batch
+      callers.done = callers.done + #batch
     end
   end)
   report.result(name, "jobs", jobs, "jobs/s")
 end
 
-local DRIVERS = { queue_mem_seq = sequential, queue_mem_c64 = concurrent, queue_work_c64 = with_workers, queue_batch_64 = in_batches }
+local DRIVERS = {
+  queue_mem_seq = sequential,
+  queue_mem_c64 = concurrent,
+  queue_work_c64 = with_workers,
+  queue_batch_64 = function(queue, name, seconds) in_batches(queue, name, seconds, 1, 64) end,
+  queue_batch_4x250 = function(queue, name, seconds) in_batches(queue, name, seconds, 4, 250) end,
+}
 
 ---@param node holt.Node The leader, or a client.
 ---@param name string One of M.WORKLOADS.
