@@ -4,10 +4,17 @@
 
 #include "base/mem.h"
 
-void holt_copy_in_steps(void *to, const void *from, size_t len) {
+/* The C library copies large blocks with `rep movsb`, which AMD's Zen 3 runs ten times slower if source and
+ * target have slightly different offsets in their pages. It copies small steps in another way. On Intel's
+ * processors, those steps take twice as long for a target that is not in the cache. */
+void holt_copy_large(void *to, const void *from, size_t len) {
+  size_t step_max = len;
+#if defined(__x86_64__) || defined(__i386__)
+  if (__builtin_cpu_is("amd")) step_max = HOLT_COPY_STEP_BYTES;
+#endif
   void *(*volatile copy)(void *, const void *, size_t) = memcpy; /* The compiler must not inline it. */
-  for (size_t at = 0; at < len; at += HOLT_COPY_STEP_BYTES) {
-    size_t step = len - at < HOLT_COPY_STEP_BYTES ? len - at : HOLT_COPY_STEP_BYTES;
+  for (size_t at = 0; at < len; at += step_max) {
+    size_t step = len - at < step_max ? len - at : step_max;
     copy((uint8_t *)to + at, (const uint8_t *)from + at, step);
   }
 }

@@ -87,12 +87,11 @@ struct holt_writer {
 };
 
 enum { HOLT_COPY_STEP_BYTES = 2048 };
-void holt_copy_in_steps(void *to, const void *from, size_t len);
-/* As memcpy, for bytes that may be large. The C library copies these with `rep movsb`, which AMD's Zen 3 runs
- * ten times slower if source and target have slightly different offsets in their pages. */
+void holt_copy_large(void *to, const void *from, size_t len);
+/* As memcpy, for bytes that may be large. It avoids a slow case of some processors. */
 static inline void holt_copy(void *to, const void *from, size_t len) {
   if (len > HOLT_COPY_STEP_BYTES)
-    holt_copy_in_steps(to, from, len);
+    holt_copy_large(to, from, len);
   else
     memcpy(to, from, len);
 }
