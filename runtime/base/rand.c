@@ -41,25 +41,6 @@ void holt_hash_pair(uint64_t hashes[2], struct holt_buf first, struct holt_buf s
   hashes[1] = holt_hash_bytes(FNV_BASIS ^ b, second.data + common, second.len - common);
 }
 
-void holt_hash_pair_appending(uint64_t hashes[2], struct holt_buf first, uint8_t *second, size_t head_len,
-                              struct holt_buf tail) {
-  size_t len = head_len + tail.len;
-  size_t common = (first.len < len ? first.len : len) / 8 * 8;
-  uint64_t a = FNV_BASIS ^ hashes[0];
-  uint64_t b = FNV_BASIS ^ hashes[1];
-  /* This completes the last word of the head. */
-  memcpy(second + head_len, tail.data, tail.len < 8 ? tail.len : 8);
-  for (size_t at = 0; at < common; at += 8) {
-    if (at >= head_len) memcpy(second + at, tail.data + (at - head_len), 8);
-    a = hash_word(a, first.data + at);
-    b = hash_word(b, second + at);
-  }
-  size_t copied = common > head_len ? common - head_len : 0;
-  memcpy(second + head_len + copied, tail.data + copied, tail.len - copied);
-  hashes[0] = holt_hash_bytes(FNV_BASIS ^ a, first.data + common, first.len - common);
-  hashes[1] = holt_hash_bytes(FNV_BASIS ^ b, second + common, len - common);
-}
-
 void holt_rand_seed(struct holt_rand *r, uint64_t seed) {
   for (int i = 0; i < 4; i++) {
     seed += 0x9e3779b97f4a7c15u;

@@ -25,9 +25,5 @@ uint64_t holt_hash_u64(uint64_t v);
 uint64_t holt_hash_bytes(uint64_t seed, const void *data, size_t len);
 /* Replace two seeds by holt_hash_bytes of each buffer. The processor works on both at the same time. */
 void holt_hash_pair(uint64_t hashes[2], struct holt_buf first, struct holt_buf second);
-/* The same while `tail` is appended to the `head_len` bytes at `second`. The copy takes no further time,
- * because each step of a hash has to wait for the one before. */
-void holt_hash_pair_appending(uint64_t hashes[2], struct holt_buf first, uint8_t *second, size_t head_len,
-                              struct holt_buf tail);
 
 #endif /* HOLT_BASE_RAND_H */

@@ -18,25 +18,29 @@ void holt_channel_free(struct holt_channel *channel) {
   *channel = (struct holt_channel){0};
 }
 
+/* --- Writing ------------------------------------------------------------------------------------------- */
+
 /* A buffer that fills a frame grows at once to the size of its last burst, because each growth copies it.
  * A smaller one does not, since a member writes some small records to all its clients in one turn. */
-static void reserve(struct holt_writer *buffer, size_t added_bytes, size_t *peak) {
-  if (buffer->len + added_bytes < FRAME_BYTES) return;
-  size_t wanted_bytes = *peak < RESERVED_BYTES_MAX ? *peak : RESERVED_BYTES_MAX;
-  if (wanted_bytes <= buffer->cap) return;
-  holt_writer_enlarge(buffer, wanted_bytes - buffer->len);
-  *peak = 0;
+static void reserve(struct holt_channel *channel, size_t added_bytes) {
+  struct holt_writer *out = &channel->out;
+  if (out->len + added_bytes < FRAME_BYTES) return;
+  size_t wanted_bytes = channel->out_peak < RESERVED_BYTES_MAX ? channel->out_peak : RESERVED_BYTES_MAX;
+  if (wanted_bytes <= out->cap) return;
+  holt_writer_enlarge(out, wanted_bytes - out->len);
+  channel->out_peak = 0;
 }
 
-/* Drop the first `len` bytes. */
-static void consume(struct holt_writer *buffer, size_t len, size_t *peak) {
-  if (buffer->len > *peak) *peak = buffer->len;
-  buffer->len -= len;
-  if (buffer->len > 0 && len > 0) memmove(buffer->data, buffer->data + len, buffer->len);
-  if (buffer->len == 0 && buffer->cap > KEPT_BYTES) holt_writer_free(buffer);
+/* Drop the bytes that the link has. */
+static void drop_sent(struct holt_channel *channel) {
+  struct holt_writer *out = &channel->out;
+  if (out->len > channel->out_peak) channel->out_peak = out->len;
+  out->len -= channel->sent;
+  if (out->len > 0 && channel->sent > 0) memmove(out->data, out->data + channel->sent, out->len);
+  if (out->len == 0 && out->cap > KEPT_BYTES) holt_writer_free(out);
+  channel->sealed = out->len;
+  channel->sent = 0;
 }
-
-/* --- Writing ------------------------------------------------------------------------------------------- */
 
 static void end_record(struct holt_channel *channel) {
   size_t len = channel->out.len - channel->record_at - RECORD_HEAD;
@@ -44,7 +48,7 @@ static void end_record(struct holt_channel *channel) {
 }
 
 struct holt_writer *holt_channel_record(struct holt_channel *channel, uint8_t kind) {
-  reserve(&channel->out, RECORD_HEAD, &channel->out_peak);
+  reserve(channel, RECORD_HEAD);
   if (channel->out.len == channel->sealed)
     holt_writer_grow(&channel->out, BATCH_HEAD);
   else
@@ -52,6 +56,11 @@ struct holt_writer *holt_channel_record(struct holt_channel *channel, uint8_t ki
   channel->record_at = channel->out.len;
   *holt_writer_grow(&channel->out, RECORD_HEAD) = kind;
   return &channel->out;
+}
+
+void holt_channel_write(struct holt_channel *channel, struct holt_buf bytes) {
+  reserve(channel, bytes.len);
+  holt_write_bytes(&channel->out, bytes.data, bytes.len);
 }
 
 void holt_channel_seal(struct holt_channel *channel, uint64_t index) {
@@ -79,11 +88,7 @@ enum holt_flow holt_channel_flush(struct holt_channel *channel, uint64_t index) 
     channel->sent += len;
   }
   bool has_moved = channel->sent > before;
-  if (channel->sent >= channel->sealed - channel->sent) {
-    consume(&channel->out, channel->sent, &channel->out_peak);
-    channel->sealed = channel->out.len;
-    channel->sent = 0;
-  }
+  if (channel->sent >= channel->sealed - channel->sent) drop_sent(channel);
   if (channel->out.len == 0) return HOLT__FLOW_DONE;
   return has_moved ? HOLT__FLOW_MOVING : HOLT__FLOW_STUCK;
 }
@@ -104,22 +109,42 @@ static bool read_records(struct holt_buf records, void *arg, holt_record_cb cb) 
   return true;
 }
 
+/* The size of the batch that begins with these bytes, or of its head while they lack some of that. */
+static uint64_t batch_bytes(struct holt_buf bytes) {
+  return bytes.len < BATCH_HEAD ? BATCH_HEAD : BATCH_HEAD + (uint64_t)holt_get_u32(bytes.data);
+}
+
+/* Add a piece to the batch that has come in part. Each growth copies the buffer, so it grows to the size of
+ * the batch as soon as the sender has paid for a share of that. */
+static void gather(struct holt_writer *in, struct holt_buf piece, size_t whole) {
+  enum { PAID_SHARE = 64 };
+  size_t wanted_bytes = whole < RESERVED_BYTES_MAX ? whole : RESERVED_BYTES_MAX;
+  if (in->cap < wanted_bytes && in->len + piece.len >= wanted_bytes / PAID_SHARE)
+    holt_writer_enlarge(in, wanted_bytes - in->len);
+  holt_write_bytes(in, piece.data, piece.len);
+}
+
+/* A batch that is whole within the frame is read from there. */
 bool holt_channel_feed(struct holt_channel *channel, struct holt_buf bytes, size_t batch_max, void *arg,
                        holt_record_cb record_cb, void (*batch_cb)(void *arg, uint64_t index)) {
   struct holt_writer *in = &channel->in;
-  reserve(in, bytes.len, &channel->in_peak);
-  holt_write_bytes(in, bytes.data, bytes.len);
-  size_t at = 0;
-  while (in->len - at >= BATCH_HEAD) {
-    size_t len = holt_get_u32(in->data + at);
-    if (len > batch_max) return false;
-    if (in->len - at - BATCH_HEAD < len) break;
-    if (!read_records(holt_buf(in->data + at + BATCH_HEAD, len), arg, record_cb)) return false;
-    if (batch_cb != NULL) batch_cb(arg, holt_get_u64(in->data + at + 4));
-    at += BATCH_HEAD + len;
+  struct holt_reader frame = holt_reader(bytes);
+  for (;;) {
+    size_t left = holt_reader_left(&frame);
+    struct holt_buf batch = in->len > 0 ? holt_buf(in->data, in->len) : holt_buf(frame.at, left);
+    if (batch_bytes(batch) - BATCH_HEAD > batch_max) return false;
+    size_t whole = (size_t)batch_bytes(batch);
+    if (batch.len < whole) {
+      if (left == 0) return true;
+      gather(in, holt_read_bytes(&frame, whole - in->len < left ? whole - in->len : left), whole);
+      continue;
+    }
+    if (in->len == 0) holt_read_bytes(&frame, whole);
+    if (!read_records(holt_buf(batch.data + BATCH_HEAD, whole - BATCH_HEAD), arg, record_cb)) return false;
+    if (batch_cb != NULL) batch_cb(arg, holt_get_u64(batch.data + 4));
+    in->len = 0;
+    if (in->cap > KEPT_BYTES) holt_writer_free(in);
   }
-  consume(in, at, &channel->in_peak);
-  return true;
 }
 
 /* --- STATE --------------------------------------------------------------------------------------------- */

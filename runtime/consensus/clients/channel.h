@@ -68,7 +68,7 @@ struct holt_channel {
   struct holt_writer out, in;
   size_t sent, sealed; /* of `out`: so much the link has, and so much is whole batches */
   size_t record_at;
-  size_t out_peak, in_peak; /* The most bytes that each buffer has held since room was last reserved. */
+  size_t out_peak; /* The most bytes that `out` has held since room was last reserved. */
 };
 
 enum holt_flow { HOLT__FLOW_DONE, HOLT__FLOW_MOVING, HOLT__FLOW_STUCK };
@@ -76,6 +76,8 @@ enum holt_flow { HOLT__FLOW_DONE, HOLT__FLOW_MOVING, HOLT__FLOW_STUCK };
 void holt_channel_free(struct holt_channel *channel);
 /* Write the body of a record to the returned writer. The next record or the seal ends it. */
 struct holt_writer *holt_channel_record(struct holt_channel *channel, uint8_t kind);
+/* Add bytes that may be large to that body. */
+void holt_channel_write(struct holt_channel *channel, struct holt_buf bytes);
 /* The body of STATE. False: malformed. */
 void holt_channel_write_view(struct holt_writer *out, const struct holt_cluster_view *view);
 bool holt_channel_read_view(struct holt_cluster_view *view, struct holt_reader *in);

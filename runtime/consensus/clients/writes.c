@@ -66,7 +66,7 @@ static void send_ops(struct holt_client *c) {
     holt_write_u64(out, op.low);
     holt_write_u32(out, op.timeout_ms);
     holt_write_u8(out, (uint8_t)(op.is_claim * HOLT__IS_CLAIM | op.may_share * HOLT__MAY_SHARE));
-    holt_write_bytes(out, op.command.data, op.command.len);
+    holt_channel_write(&c->channel, op.command);
   }
 }
 

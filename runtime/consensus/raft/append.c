@@ -60,7 +60,7 @@ int holt__raft_prepare_append(struct holt_raft *r, const struct holt_raft_messag
   r->copy_from = first_new(r, m, skip);
   if (r->copy_from == m->count) return 0;
   int rc = holt__raft_log_reserve(r, m->count - r->copy_from + 2);
-  if (rc == 0) rc = holt__raft_log_copy(r, m->entries + r->copy_from, m->count - r->copy_from);
+  if (rc == 0) rc = holt__raft_log_copy(r, m->entries + r->copy_from, m->count - r->copy_from, false);
   return rc;
 }
 
@@ -100,7 +100,7 @@ static bool take(struct holt_raft *r, const struct holt_raft_message *m) {
   }
   for (size_t i = r->copy_from; i < m->count; i++) {
     struct holt_raft_entry entry = m->entries[i];
-    entry.data = holt__raft_log_take_copy(r);
+    holt__raft_log_take_copy(r, &entry);
     if (HOLT_BUG(104)) entry.term = m->term; /* stamped anew by the receiver */
     holt__raft_log_push(r, &entry, 0);
     if (entry.type == HOLT_RAFT_CONF) conf_changes = true;

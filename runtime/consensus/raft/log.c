@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "consensus/raft/raft_impl.h"
 
 void *holt__raft_alloc(struct holt_raft *r, void *old, size_t size_bytes) {
@@ -15,8 +16,30 @@ void *holt__raft_alloc(struct holt_raft *r, void *old, size_t size_bytes) {
   return realloc(old, size_bytes);
 }
 
+/* The count of references lies in front of the data. */
+static uint32_t *refs_of(const uint8_t *data) {
+  return (uint32_t *)(uintptr_t)data - 1;
+}
+
+uint8_t *holt_raft_data_new(size_t len) {
+  uint32_t *refs = holt_realloc(NULL, sizeof *refs + len);
+  *refs = 1;
+  return (uint8_t *)(refs + 1);
+}
+
+void holt_raft_data_drop(const uint8_t *data) {
+  if (data && --*refs_of(data) == 0) free(refs_of(data));
+}
+
+static void release_data(struct holt_raft *r, const struct holt_raft_entry *entry) {
+  if (entry->is_counted)
+    holt_raft_data_drop(entry->data);
+  else if (entry->data)
+    holt__raft_alloc(r, (void *)(uintptr_t)entry->data, 0);
+}
+
 static void drop_data(struct holt_raft *r, struct holt_raft_entry *entry) {
-  if (entry->data) holt__raft_alloc(r, (void *)(uintptr_t)entry->data, 0);
+  release_data(r, entry);
   entry->data = NULL;
   r->log.bytes -= entry->len;
 }
@@ -30,10 +53,8 @@ static void drop_move(struct holt_raft *r) {
 
 void holt__raft_log_sweep(struct holt_raft *r, size_t count) {
   struct holt__raft_log *log = &r->log;
-  for (; count > 0 && log->dropped > 0; count--, log->dropped--) {
-    const uint8_t *data = log->entries[log->head - log->dropped].data;
-    if (data) holt__raft_alloc(r, (void *)(uintptr_t)data, 0);
-  }
+  for (; count > 0 && log->dropped > 0; count--, log->dropped--)
+    release_data(r, &log->entries[log->head - log->dropped]);
   if (log->count == 0 && log->dropped == 0) {
     log->head = 0;
     drop_move(r);
@@ -236,7 +257,8 @@ void holt__raft_log_compact(struct holt_raft *r, uint64_t index, uint64_t term) 
   if (r->stable < log->base_index) r->stable = log->base_index;
 }
 
-int holt__raft_log_copy(struct holt_raft *r, const struct holt_raft_entry *entries, size_t count) {
+int holt__raft_log_copy(struct holt_raft *r, const struct holt_raft_entry *entries, size_t count,
+                        bool may_hold) {
   HOLT_ASSERT(r->copy_count == 0);
   if (count > r->copy_cap) {
     uint8_t **copies = holt__raft_alloc(r, r->copies, count * sizeof *copies);
@@ -246,7 +268,8 @@ int holt__raft_log_copy(struct holt_raft *r, const struct holt_raft_entry *entri
   }
   for (size_t i = 0; i < count; i++) {
     uint8_t *copy = NULL;
-    if (entries[i].len > 0) {
+    bool is_held = may_hold && entries[i].is_counted;
+    if (entries[i].len > 0 && !is_held) {
       copy = holt__raft_alloc(r, NULL, entries[i].len);
       if (!copy) {
         holt__raft_log_drop_copies(r);
@@ -260,9 +283,14 @@ int holt__raft_log_copy(struct holt_raft *r, const struct holt_raft_entry *entri
   return 0;
 }
 
-uint8_t *holt__raft_log_take_copy(struct holt_raft *r) {
+void holt__raft_log_take_copy(struct holt_raft *r, struct holt_raft_entry *entry) {
   HOLT_ASSERT(r->copy_next < r->copy_count);
-  return r->copies[r->copy_next++];
+  uint8_t *copy = r->copies[r->copy_next++];
+  entry->is_counted = copy == NULL && entry->len > 0;
+  if (entry->is_counted)
+    ++*refs_of(entry->data);
+  else
+    entry->data = copy;
 }
 
 void holt__raft_log_drop_copies(struct holt_raft *r) {

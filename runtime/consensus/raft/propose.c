@@ -57,7 +57,7 @@ static void append_all(struct holt_raft *r, const struct holt_raft_entry *entrie
   for (size_t i = 0; i < count; i++) {
     struct holt_raft_entry entry = entries[i];
     entry.type = HOLT_RAFT_COMMAND;
-    entry.data = holt__raft_log_take_copy(r);
+    holt__raft_log_take_copy(r, &entry);
     append(r, entry, tag ? tag + i : 0);
   }
 }

@@ -30,7 +30,7 @@ static bool are_sound(const struct holt_raft_options *o) {
 
 static int restore_entries(struct holt_raft *r, const struct holt_raft_restore *restore) {
   int rc = holt__raft_log_reserve(r, restore->count + 4);
-  if (rc == 0) rc = holt__raft_log_copy(r, restore->entries, restore->count);
+  if (rc == 0) rc = holt__raft_log_copy(r, restore->entries, restore->count, false);
   if (rc != 0) return rc;
   for (size_t i = 0; i < restore->count; i++) {
     struct holt_raft_entry entry = restore->entries[i];
@@ -39,7 +39,7 @@ static int restore_entries(struct holt_raft *r, const struct holt_raft_restore *
       holt__raft_log_drop_copies(r);
       return HOLT_EINVAL;
     }
-    entry.data = holt__raft_log_take_copy(r);
+    holt__raft_log_take_copy(r, &entry);
     holt__raft_log_push(r, &entry, 0);
     r->log.slots[r->log.head + r->log.count - 1].seq = 0;
   }

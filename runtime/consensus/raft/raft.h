@@ -37,7 +37,14 @@ struct holt_raft_entry {
   const uint8_t *data; /* `len` bytes */
   uint32_t len;
   uint8_t type; /* enum holt_raft_entry_type */
+  /* In a proposal: `data` is from holt_raft_data_new and never changes, so the log holds it without a copy.
+   * In messages and in a restore it is ignored. */
+  bool is_counted;
 };
+
+/* Room for the data of an entry, with a count of references. Returned: the first reference. */
+uint8_t *holt_raft_data_new(size_t len);
+void holt_raft_data_drop(const uint8_t *data); /* NULL is nothing. */
 
 /* --- Membership ----------------------------------------------------------------------------------- */
 

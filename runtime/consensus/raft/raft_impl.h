@@ -182,10 +182,12 @@ void holt__raft_log_compact(struct holt_raft *r, uint64_t index, uint64_t term);
 void holt__raft_log_sweep(struct holt_raft *r, size_t count);
 /* After more became durable: entries count as stable by the persist that wrote them, never by their index. */
 void holt__raft_log_advance_stable(struct holt_raft *r);
-/* Copy `count` entries' data; HOLT_ENOMEM: nothing is held. They wait in r->copies. */
-int holt__raft_log_copy(struct holt_raft *r, const struct holt_raft_entry *entries, size_t count);
-/* The next copy becomes the caller's. */
-uint8_t *holt__raft_log_take_copy(struct holt_raft *r);
+/* Copy `count` entries' data; HOLT_ENOMEM: nothing is held. They wait in r->copies. With `may_hold`,
+ * counted data is left out. */
+int holt__raft_log_copy(struct holt_raft *r, const struct holt_raft_entry *entries, size_t count,
+                        bool may_hold);
+/* Make the data of the next of these entries the caller's: its copy, or else a reference to it. */
+void holt__raft_log_take_copy(struct holt_raft *r, struct holt_raft_entry *entry);
 void holt__raft_log_drop_copies(struct holt_raft *r);
 
 /* --- conf.c: membership and majorities ----------------------------------------------------------------- */

@@ -25,7 +25,8 @@ struct answer {
   uint64_t hash; /* What it has added to the hash of the sessions. */
   uint32_t len;
   bool is_unhashed;
-  uint8_t *data;                     /* ours */
+  uint8_t *data;                     /* Owned. It lacks the part that `loan` has. */
+  struct holt_session_loan *loan;    /* Owned, or NULL. */
   struct holt__evictable *evictable; /* Owned, or NULL. */
 };
 
@@ -39,10 +40,37 @@ static uint64_t client_hash(uint64_t id, uint64_t low) {
   return holt_hash_u64(holt_hash_u64(id) + low);
 }
 
+static void end_loan(struct answer *answer) {
+  answer->loan->release_cb(answer->loan->owner);
+  free(answer->loan);
+  answer->loan = NULL;
+}
+
+static void write_answer(struct holt_writer *out, const struct answer *answer) {
+  size_t at = answer->loan ? answer->loan->at : answer->len;
+  struct holt_buf lent = answer->loan ? answer->loan->bytes : holt_buf(NULL, 0);
+  holt_write_bytes(out, answer->data, at);
+  holt_write_bytes(out, lent.data, lent.len);
+  holt_write_bytes(out, answer->data + at, answer->len - at - lent.len);
+}
+
+/* The answer in one piece. */
+static struct holt_buf bytes_of(struct answer *answer) {
+  if (answer->loan) {
+    struct holt_writer whole = {.data = holt_realloc(NULL, answer->len), .cap = answer->len};
+    write_answer(&whole, answer);
+    free(answer->data);
+    answer->data = whole.data;
+    end_loan(answer);
+  }
+  return holt_buf(answer->data, answer->len);
+}
+
 static void hash_answer(struct holt_sessions *sessions, uint64_t id, struct answer *a) {
   uint64_t key[2] = {id, a->seq};
   sessions->hash -= a->hash;
-  a->hash = holt_hash_bytes(holt_hash_bytes(1, key, sizeof key), a->data, a->len);
+  struct holt_buf bytes = bytes_of(a);
+  a->hash = holt_hash_bytes(holt_hash_bytes(1, key, sizeof key), bytes.data, bytes.len);
   sessions->hash += a->hash;
 }
 
@@ -75,6 +103,7 @@ static void link_newest(struct holt_sessions *sessions, struct holt__evictable *
 static void free_result(struct holt_sessions *sessions, struct answer *answer) {
   struct holt__evictable *item = answer->evictable;
   free(answer->data);
+  if (answer->loan) end_loan(answer);
   if (answer->is_unhashed) sessions->unhashed_count--;
   if (item == NULL) return;
   *(item->older ? &item->older->newer : &sessions->oldest) = item->newer;
@@ -167,8 +196,7 @@ enum holt_session_verdict holt_sessions_begin(struct holt_sessions *sessions, ui
   if (seq - session->low >= HOLT_SESSION_WINDOW && seq >= session->low) return HOLT_SESSION_TOO_FAR;
   size_t at = place_of(session, seq);
   if (at == session->count || session->answers[session->head + at].seq != seq) return HOLT_SESSION_NEW;
-  struct answer *found = &session->answers[session->head + at];
-  *result = holt_buf(found->data, found->len);
+  *result = bytes_of(&session->answers[session->head + at]);
   return HOLT_BUG(135) ? HOLT_SESSION_NEW : HOLT_SESSION_DUPLICATE;
 }
 
@@ -176,8 +204,8 @@ struct holt_buf holt_sessions_answer(const struct holt_sessions *sessions, uint6
   const struct holt__session *session = holt_map_get(&sessions->clients, client);
   size_t at = session ? place_of(session, seq) : 0;
   if (session == NULL || at == session->count) return holt_buf(NULL, 0);
-  const struct answer *found = &session->answers[session->head + at];
-  return found->seq == seq ? holt_buf(found->data, found->len) : holt_buf(NULL, 0);
+  struct answer *found = &session->answers[session->head + at];
+  return found->seq == seq ? bytes_of(found) : holt_buf(NULL, 0);
 }
 
 void holt_sessions_erase_answers(struct holt_sessions *sessions) {
@@ -201,24 +229,45 @@ static void make_room(struct holt__session *session) {
   session->answers = holt_realloc(session->answers, session->cap * sizeof *session->answers);
 }
 
-void holt_sessions_end(struct holt_sessions *sessions, uint64_t client, uint64_t seq,
-                       struct holt_buf result) {
-  HOLT_ASSERT(result.len <= HOLT_SESSION_RESULT_MAX);
+/* The table takes the memory of `answer`. */
+static inline void insert(struct holt_sessions *sessions, uint64_t client, struct answer answer) {
   struct holt__session *session = holt_map_get(&sessions->clients, client);
   HOLT_ASSERT(session != NULL);
   make_room(session);
-  size_t at = place_of(session, seq);
+  size_t at = place_of(session, answer.seq);
   struct answer *slot = &session->answers[session->head + at];
-  memmove(slot + 1, slot, (session->count - at) * sizeof *slot);
-  *slot =
-      (struct answer){.seq = seq, .len = (uint32_t)result.len, .data = holt_realloc(NULL, result.len + 1)};
-  if (result.len > 0) holt_copy(slot->data, result.data, result.len);
+  if (at < session->count) memmove(slot + 1, slot, (session->count - at) * sizeof *slot);
+  *slot = answer;
   session->count++;
-  slot->is_unhashed = result.len >= LARGE_ANSWER_BYTES;
+  slot->is_unhashed = answer.len >= LARGE_ANSWER_BYTES;
   if (slot->is_unhashed)
     sessions->unhashed_count++;
   else
     hash_answer(sessions, client, slot);
+}
+
+void holt_sessions_end(struct holt_sessions *sessions, uint64_t client, uint64_t seq,
+                       struct holt_buf result) {
+  HOLT_ASSERT(result.len <= HOLT_SESSION_RESULT_MAX);
+  uint8_t *data = holt_realloc(NULL, result.len + 1);
+  if (result.len > 0) holt_copy(data, result.data, result.len);
+  insert(sessions, client, (struct answer){.seq = seq, .len = (uint32_t)result.len, .data = data});
+}
+
+void holt_sessions_end_with_loan(struct holt_sessions *sessions, uint64_t client, uint64_t seq,
+                                 struct holt_buf result, struct holt_session_loan loan) {
+  size_t end = loan.at + loan.bytes.len;
+  HOLT_ASSERT(result.len <= HOLT_SESSION_RESULT_MAX);
+  HOLT_ASSERT(loan.bytes.len > 0);
+  HOLT_ASSERT(end <= result.len);
+  struct answer answer = {.seq = seq,
+                          .len = (uint32_t)result.len,
+                          .data = holt_realloc(NULL, result.len - loan.bytes.len + 1),
+                          .loan = holt_alloc(sizeof loan)};
+  holt_copy(answer.data, result.data, loan.at);
+  holt_copy(answer.data + loan.at, result.data + end, result.len - end);
+  *answer.loan = loan;
+  insert(sessions, client, answer);
 }
 
 /* --- Eviction ------------------------------------------------------------------------------------------ */
@@ -303,7 +352,7 @@ void holt_sessions_encode(const struct holt_sessions *sessions, struct holt_writ
       const struct answer *a = &session->answers[session->head + k];
       holt_write_u64(out, a->seq);
       holt_write_u32(out, a->evictable ? a->len | EVICTABLE_BIT : a->len);
-      holt_write_bytes(out, a->data, a->len);
+      write_answer(out, a);
       if (a->evictable) holt_write_u64(out, a->evictable->index);
     }
   }

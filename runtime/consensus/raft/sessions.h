@@ -48,6 +48,17 @@ enum holt_session_verdict holt_sessions_begin(struct holt_sessions *sessions, ui
                                               uint64_t low, struct holt_buf *result);
 /* The answer of an operation that was NEW; copied. */
 void holt_sessions_end(struct holt_sessions *sessions, uint64_t client, uint64_t seq, struct holt_buf result);
+/* A part of an answer that also lies elsewhere, where it does not change until `release_cb` has run. */
+struct holt_session_loan {
+  size_t at; /* Its offset in the answer. */
+  struct holt_buf bytes;
+  void *owner;
+  void (*release_cb)(void *owner);
+};
+/* The same as holt_sessions_end, but that part is copied only if the answer is needed again. `loan` is taken.
+ */
+void holt_sessions_end_with_loan(struct holt_sessions *sessions, uint64_t client, uint64_t seq,
+                                 struct holt_buf result, struct holt_session_loan loan);
 /* The answer that is kept for an operation, borrowed until the next change. It is empty if there is none. */
 struct holt_buf holt_sessions_answer(const struct holt_sessions *sessions, uint64_t client, uint64_t seq);
 /* Allow the eviction of an answer that holt_sessions_end has just stored. `index` is that of its entry, and

@@ -88,11 +88,12 @@ static int reserve(struct holt_raft *r, const struct holt_raft_event *event) {
   return rc;
 }
 
-static int reserve_entries(struct holt_raft *r, const struct holt_raft_entry *entries, size_t count) {
+static int reserve_entries(struct holt_raft *r, const struct holt_raft_entry *entries, size_t count,
+                           bool may_hold) {
   r->copy_from = 0;
   if (r->role != HOLT_RAFT_LEADER) return 0;
   int rc = holt__raft_log_reserve(r, count + 4);
-  return rc == 0 ? holt__raft_log_copy(r, entries, count) : rc;
+  return rc == 0 ? holt__raft_log_copy(r, entries, count, may_hold) : rc;
 }
 
 /* --- Messages ------------------------------------------------------------------------------------------ */
@@ -334,10 +335,10 @@ static int prepare(struct holt_raft *r, const struct holt_raft_event *event) {
   if (event->type == HOLT_RAFT_EV_PROPOSE && !are_commands(event)) return HOLT_EINVAL;
   int rc = reserve(r, event);
   if (rc != 0) return rc;
-  if (event->type == HOLT_RAFT_EV_PROPOSE) return reserve_entries(r, event->entries, event->count);
+  if (event->type == HOLT_RAFT_EV_PROPOSE) return reserve_entries(r, event->entries, event->count, true);
   if (event->type != HOLT_RAFT_EV_RECEIVE) return 0;
   const struct holt_raft_message *m = event->message;
-  if (m->type == HOLT_RAFT_FORWARD) return reserve_entries(r, m->entries, m->count);
+  if (m->type == HOLT_RAFT_FORWARD) return reserve_entries(r, m->entries, m->count, false);
   return m->type == HOLT_RAFT_APPEND && m->term >= r->term ? holt__raft_prepare_append(r, m) : 0;
 }
 

@@ -187,8 +187,15 @@ static bool check_bounds(struct holt__run *run, struct holt__command_view *view)
   return true;
 }
 
+struct holt_answered_item holt_collections_take_answered(struct holt_collections *c) {
+  struct holt_answered_item answered = c->answered;
+  c->answered.item = NULL;
+  return answered;
+}
+
 void holt_collections_apply(struct holt_collections *c, uint64_t revision, struct holt_buf command,
                             struct holt_writer *answer) {
+  if (c->answered.item) holt_item_drop(holt_collections_take_answered(c).item);
   struct holt__command_view view;
   struct holt__run run; /* not zeroed, for speed: `resolve` sets the objects that the command names */
   run.c = c;

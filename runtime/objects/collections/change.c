@@ -27,56 +27,34 @@ struct holt_item *holt__run_replace(struct holt__run *run, struct holt_object *o
                                     struct holt_buf key, struct holt_item *now) {
   struct holt_tree *tree = side < 0 ? &object->tree : &object->sides[side];
   struct holt_item *old = now ? holt_tree_put(tree, now) : holt_tree_remove(tree, key);
-  enum { LARGE_BYTES = 512 };
-  bool is_large_update = old && now && now->value_len >= LARGE_BYTES;
-  if (is_large_update) {
-    object->items_hash += holt__item_hash_change(object, side, old, now);
-  } else {
-    if (now) object->items_hash += holt__item_hash(object, side, now);
-    if (old) object->items_hash -= holt__item_hash(object, side, old);
-  }
+  holt__items_rehash(run->c, object, side, old, now);
   holt__run_changed(run, object);
   return old;
-}
-
-static void weigh_change(struct holt__run *run, struct holt_object *object, int side,
-                         const struct holt_item *old, const struct holt_item *now) {
-  holt__quota_count(run->c, object);
-  if (old) holt__object_weigh(run->c, object, side, old, -1);
-  if (now) holt__object_weigh(run->c, object, side, now, 1);
 }
 
 static struct holt_item *replace_and_weigh(struct holt__run *run, struct holt_object *object, int side,
                                            struct holt_buf key, struct holt_item *now) {
   struct holt_item *old = holt__run_replace(run, object, side, key, now);
-  weigh_change(run, object, side, old, now);
+  holt__quota_count(run->c, object);
+  if (old) holt__object_weigh(run->c, object, side, old, -1);
+  if (now) holt__object_weigh(run->c, object, side, now, 1);
   return old;
 }
 
-/* Overwrite an entry that exists, and copy and hash its value in one pass. */
-static void overwrite(struct holt__run *run, struct holt_object *object, struct holt_buf key,
-                      struct holt_buf value) {
-  struct holt_item *now = holt_item_new_room(key, value.len, run->revision);
-  struct holt_item *old = holt_tree_put(&object->tree, now);
-  object->items_hash += holt__item_fill(object, old, now, value);
-  holt__run_changed(run, object);
-  weigh_change(run, object, -1, old, now);
-  holt__run_tell(run, object, HOLT_CHANGE_UPDATE, old, now);
-  holt_item_drop(old);
+struct holt_item *holt__run_exchange(struct holt__run *run, struct holt_object *object, struct holt_buf key,
+                                     struct holt_buf value) {
+  struct holt_item *now = holt_item_new(key, value, run->revision);
+  struct holt_item *old = replace_and_weigh(run, object, -1, key, now);
+  holt__run_tell(run, object, old ? HOLT_CHANGE_UPDATE : HOLT_CHANGE_INSERT, old, now);
+  return old;
 }
 
 bool holt__run_put(struct holt__run *run, struct holt_object *object, struct holt_buf key,
                    struct holt_buf value) {
-  enum { ONE_PASS_BYTES = 16 << 10 };
-  if (value.len >= ONE_PASS_BYTES && holt_tree_get(&object->tree, key)) {
-    overwrite(run, object, key, value);
-    return false;
-  }
-  struct holt_item *now = holt_item_new(key, value, run->revision);
-  struct holt_item *old = replace_and_weigh(run, object, -1, key, now);
-  holt__run_tell(run, object, old ? HOLT_CHANGE_UPDATE : HOLT_CHANGE_INSERT, old, now);
+  struct holt_item *old = holt__run_exchange(run, object, key, value);
+  bool is_new = old == NULL;
   holt_item_drop(old);
-  return old == NULL;
+  return is_new;
 }
 
 void holt__run_take(struct holt__run *run, struct holt_object *object, struct holt_buf key,

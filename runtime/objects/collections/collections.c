@@ -69,6 +69,8 @@ bool holt_collections_free_some(struct holt_collections *c) {
   holt__fences_free(&c->fences);
   for (int kind = 0; kind < HOLT_KINDS; kind++) free(c->shared[kind]);
   free(c->objects);
+  free(c->unhashed);
+  holt_item_drop(c->answered.item);
   holt_map_free(&c->by_name);
   holt_grave_free(&c->grave);
   holt_writer_free(&c->due_key);
@@ -91,7 +93,8 @@ void holt_collections_on_change(struct holt_collections *c, holt_change_cb cb, v
 
 /* --- Hash ---------------------------------------------------------------------------------------------- */
 
-uint64_t holt_collections_hash(const struct holt_collections *c) {
+uint64_t holt_collections_hash(struct holt_collections *c) {
+  holt__items_hash_all(c);
   uint64_t hash = c->hash + (c->last_changed ? holt__object_hash(c->last_changed) : 0);
   if (c->version < 3) return hash;
   uint64_t counters = holt_hash_u64(c->made ^ holt_hash_u64(c->fences.last ^ holt_hash_u64(c->version_3_at)));

@@ -409,6 +409,13 @@ uint64_t holt_collections_now_ms(const struct holt_collections *c);
  * wrong is an answer too. */
 void holt_collections_apply(struct holt_collections *c, uint64_t revision, struct holt_buf command,
                             struct holt_writer *answer);
+/* A large entry of a map or record whose value stands in an answer. */
+struct holt_answered_item {
+  struct holt_item *item; /* NULL: there is none. */
+  size_t at;              /* The offset of the value in the answer's writer. */
+};
+/* The first such entry of the last command. Returned: a reference to it, which the caller drops. */
+struct holt_answered_item holt_collections_take_answered(struct holt_collections *c);
 /* A member left the cluster at `revision`: its subscriptions go. */
 void holt_collections_member_left(struct holt_collections *c, uint64_t revision, uint64_t member);
 
@@ -466,8 +473,8 @@ uint64_t holt_object_ends_ms(const struct holt_object *object, struct holt_buf k
 bool holt_object_expires(const struct holt_object *object, struct holt_buf key);
 /* The first item of a queue, borrowed until the next command; NULL when it is empty. */
 struct holt_item *holt_object_peek(const struct holt_object *object);
-/* Equal on members that have applied the same commands. */
-uint64_t holt_collections_hash(const struct holt_collections *c);
+/* Equal on members that have applied the same commands. It hashes the newest large items first. */
+uint64_t holt_collections_hash(struct holt_collections *c);
 
 enum holt_change_type {
   HOLT_CHANGE_INSERT = 1,
@@ -511,7 +518,7 @@ bool holt_collections_tidy(struct holt_collections *c);
 
 struct holt_frozen; /* the state as it was */
 
-struct holt_frozen *holt_collections_freeze(const struct holt_collections *c);
+struct holt_frozen *holt_collections_freeze(struct holt_collections *c);
 /* The same state once more, read from its beginning; at no cost. Returned: the caller's. */
 struct holt_frozen *holt_frozen_share(const struct holt_frozen *frozen);
 void holt_frozen_free(struct holt_frozen *frozen);

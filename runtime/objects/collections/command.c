@@ -371,6 +371,16 @@ bool holt_command_is_for(const struct holt_data_model *model, struct holt_buf co
   return read_objects(&view, model, command) && view.object_count > 0;
 }
 
+bool holt__command_has_guarded_object(struct holt_buf command) {
+  struct holt_reader in = holt_reader(command);
+  holt_read_bytes(&in, HEAD_BYTES);
+  if (holt_read_u8(&in) != 1) return false;
+  holt_read_u8(&in);                       /* the kind */
+  holt_read_bytes(&in, holt_read_u8(&in)); /* the name */
+  read_short(&in);                         /* the options */
+  return holt_read_u32(&in) > 0;
+}
+
 size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf command) {
   char name[256];
   struct holt_reader in = holt_reader(command);

@@ -89,19 +89,24 @@ static void restored(struct holt_collections *c, struct holt_object *object, int
 
 /* --- Operations ---------------------------------------------------------------------------------------- */
 
-/* Returns whether the key is new. */
-static bool store(struct holt__run *run, struct holt_object *object, struct holt_buf key,
-                  struct holt_buf value) {
+/* Returned: the entry that it has replaced, to be dropped, or NULL. */
+static struct holt_item *exchange(struct holt__run *run, struct holt_object *object, struct holt_buf key,
+                                  struct holt_buf value) {
   trigger(run->c, object, key, HOLT__VALUE_ENDING);
-  bool is_new = holt__run_put(run, object, key, value);
+  struct holt_item *old = holt__run_exchange(run, object, key, value);
   trigger(run->c, object, key, HOLT__VALUE_ADDED);
-  return is_new;
+  if (!old) trigger(run->c, object, key, HOLT__KEY_INSERTED);
+  return old;
+}
+
+static void store(struct holt__run *run, struct holt_object *object, struct holt_buf key,
+                  struct holt_buf value) {
+  holt_item_drop(exchange(run, object, key, value));
 }
 
 static void put(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
   last(run, object, op->key);
-  bool is_new = store(run, object, op->key, op->value);
-  if (is_new) trigger(run->c, object, op->key, HOLT__KEY_INSERTED);
+  store(run, object, op->key, op->value);
 }
 
 static void take(struct holt__run *run, struct holt_object *object, struct holt_buf key) {
@@ -111,13 +116,19 @@ static void take(struct holt__run *run, struct holt_object *object, struct holt_
 }
 
 /* A refusal always carries the present value. */
-static void answer_found(struct holt__run *run, bool is_done, const struct holt_item *there) {
-  holt__run_answer(run, is_done, is_done && run->omits_old ? NULL : there);
+static void answer_found(struct holt__run *run, bool is_done, struct holt_item *there) {
+  if (is_done && run->omits_old) there = NULL;
+  holt__run_answer(run, is_done, there);
+  if (!there || there->value_len < HOLT_LARGE_VALUE_BYTES || run->c->answered.item) return;
+  run->c->answered.item = holt_item_hold(there);
+  run->c->answered.at = run->answer->len - there->value_len;
 }
 
 static void set(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
-  holt__run_answer(run, true, run->omits_old ? NULL : holt_tree_get(&object->tree, op->key));
-  put(run, object, op);
+  last(run, object, op->key);
+  struct holt_item *old = exchange(run, object, op->key, op->value);
+  answer_found(run, true, old);
+  holt_item_drop(old);
 }
 
 static void insert(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
@@ -127,32 +138,32 @@ static void insert(struct holt__run *run, struct holt_object *object, const stru
 }
 
 static void update(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
-  const struct holt_item *there = holt_tree_get(&object->tree, op->key);
+  struct holt_item *there = holt_tree_get(&object->tree, op->key);
   answer_found(run, there, there);
   if (there) put(run, object, op);
 }
 
 static void update_value(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
-  const struct holt_item *there = holt_tree_get(&object->tree, op->key);
+  struct holt_item *there = holt_tree_get(&object->tree, op->key);
   answer_found(run, there, there);
   if (there) store(run, object, op->key, op->value);
 }
 
 static void update_if(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
-  const struct holt_item *there = holt_tree_get(&object->tree, op->key);
+  struct holt_item *there = holt_tree_get(&object->tree, op->key);
   bool is_done = there && holt__item_is(there, op->expected);
   answer_found(run, is_done, there);
   if (is_done) put(run, object, op);
 }
 
 static void remove_key(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
-  const struct holt_item *there = holt_tree_get(&object->tree, op->key);
+  struct holt_item *there = holt_tree_get(&object->tree, op->key);
   answer_found(run, there, there);
   if (there) take(run, object, op->key);
 }
 
 static void remove_if(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
-  const struct holt_item *there = holt_tree_get(&object->tree, op->key);
+  struct holt_item *there = holt_tree_get(&object->tree, op->key);
   bool is_done = there && holt__item_is(there, op->expected);
   answer_found(run, is_done, there);
   if (is_done) take(run, object, op->key);

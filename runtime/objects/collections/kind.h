@@ -132,6 +132,9 @@ void holt__run_changed(struct holt__run *run, struct holt_object *object);
 /* Put an item into the tree, or remove it; listeners get an event. holt__run_put: whether the key is new. */
 bool holt__run_put(struct holt__run *run, struct holt_object *object, struct holt_buf key,
                    struct holt_buf value);
+/* As holt__run_put. Returned: the item that it has replaced, to be dropped, or NULL. */
+struct holt_item *holt__run_exchange(struct holt__run *run, struct holt_object *object, struct holt_buf key,
+                                     struct holt_buf value);
 void holt__run_take(struct holt__run *run, struct holt_object *object, struct holt_buf key,
                     enum holt_change_type as);
 /* The same in one of its sides, without an event. holt__run_side_take: false when there is no such item. */

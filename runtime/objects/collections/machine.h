@@ -65,6 +65,13 @@ struct holt__batch {
   struct holt__batch *next;
 };
 
+/* A large item whose share is not in the hash of its object yet: objects.c. */
+struct holt__unhashed {
+  struct holt_object *object;
+  struct holt_item *item; /* Borrowed from the object. */
+  int side;
+};
+
 struct holt_collections {
   const struct holt_data_model *model;
   /* Owned, or NULL: what the objects of a kind share. It is in no snapshot and no hash. */
@@ -79,6 +86,9 @@ struct holt_collections {
   uint64_t hash;                    /* sum over all items and objects: order does not matter */
   struct holt_object *last_changed; /* The one object whose share is not in `hash`, or NULL. */
   uint64_t bytes;                   /* sum over all objects: quota.c */
+  struct holt__unhashed *unhashed;  /* Owned; the oldest first. */
+  size_t unhashed_count, unhashed_cap, unhashed_bytes;
+  struct holt_answered_item answered; /* Its item is held. */
   struct holt_quota quota;
   struct holt_grave grave;
   struct holt__batch *batches; /* owned; the oldest first */
@@ -126,12 +136,12 @@ void holt__object_weigh(struct holt_collections *c, struct holt_object *object, 
  * state's hash. */
 uint64_t holt__item_hash(const struct holt_object *object, int side, const struct holt_item *item);
 uint64_t holt__object_hash(const struct holt_object *object);
-/* The share of `now` minus that of `old`. For large items it is faster than two calls of holt__item_hash. */
-uint64_t holt__item_hash_change(const struct holt_object *object, int side, const struct holt_item *old,
-                                const struct holt_item *now);
-/* The same for the object's tree, while it copies `value` into `now`, which has only its key so far. */
-uint64_t holt__item_fill(const struct holt_object *object, const struct holt_item *old, struct holt_item *now,
-                         struct holt_buf value);
+/* The new item `now` has taken the place of `old` in a side; either may be NULL. Update the object's
+ * items_hash. The caller then calls holt__object_changed. */
+void holt__items_rehash(struct holt_collections *c, struct holt_object *object, int side,
+                        const struct holt_item *old, struct holt_item *now);
+/* Add the shares of all large items that are not hashed yet. */
+void holt__items_hash_all(struct holt_collections *c);
 /* The object's share of the hash has changed. */
 void holt__object_changed(struct holt_collections *c, struct holt_object *object);
 
@@ -209,6 +219,8 @@ struct holt__command_view {
  * afterwards cannot fail. */
 int holt__command_view(struct holt__command_view *view, const struct holt_data_model *model,
                        struct holt_buf bytes);
+/* Whether the bytes begin as a command with one object and with conditions. It checks nothing else. */
+bool holt__command_has_guarded_object(struct holt_buf command);
 void holt__condition_next(struct holt__command_view *view, struct holt__condition *condition);
 /* The number of operations, once the conditions are read. */
 void holt__ops_begin(struct holt__command_view *view);

@@ -100,20 +100,89 @@ uint64_t holt__item_hash(const struct holt_object *object, int side, const struc
   return holt_hash_bytes(item_seed(object, side, item), item->bytes, item->key_len + item->value_len);
 }
 
-uint64_t holt__item_hash_change(const struct holt_object *object, int side, const struct holt_item *old,
-                                const struct holt_item *now) {
-  uint64_t hashes[2] = {item_seed(object, side, old), item_seed(object, side, now)};
-  holt_hash_pair(hashes, holt_buf(old->bytes, old->key_len + old->value_len),
-                 holt_buf(now->bytes, now->key_len + now->value_len));
-  return hashes[1] - hashes[0];
+/* Hashing a large value takes several times as long as copying it. So the newest large items wait in
+ * `c->unhashed` until the hash is asked for, and are never hashed if they are gone by then. The bounds keep
+ * that request within a few milliseconds. A large item remembers its share, so it is hashed once at most. */
+enum { UNHASHED_MAX = 256, UNHASHED_BYTES_MAX = 16 << 20 };
+enum { PAIRED_BYTES = 512 }; /* From this size on, two items are hashed faster together. */
+
+static bool is_large(const struct holt_item *item) {
+  return item && item->value_len >= HOLT_LARGE_VALUE_BYTES;
 }
 
-uint64_t holt__item_fill(const struct holt_object *object, const struct holt_item *old, struct holt_item *now,
-                         struct holt_buf value) {
-  uint64_t hashes[2] = {item_seed(object, -1, old), item_seed(object, -1, now)};
-  holt_hash_pair_appending(hashes, holt_buf(old->bytes, old->key_len + old->value_len), now->bytes,
-                           now->key_len, value);
-  return hashes[1] - hashes[0];
+static struct holt_buf bytes_of(const struct holt_item *item) {
+  return holt_buf(item->bytes, item->key_len + item->value_len);
+}
+
+static void remove_unhashed(struct holt_collections *c, size_t at) {
+  c->unhashed_bytes -= c->unhashed[at].item->value_len;
+  c->unhashed_count--;
+  memmove(&c->unhashed[at], &c->unhashed[at + 1], (c->unhashed_count - at) * sizeof *c->unhashed);
+}
+
+/* Hash the two oldest items that wait, or the only one. */
+static void hash_oldest(struct holt_collections *c) {
+  size_t count = c->unhashed_count < 2 ? c->unhashed_count : 2;
+  uint64_t hashes[2] = {0};
+  struct holt_buf bytes[2] = {holt_buf_text(""), holt_buf_text("")};
+  for (size_t i = 0; i < count; i++) {
+    hashes[i] = item_seed(c->unhashed[i].object, c->unhashed[i].side, c->unhashed[i].item);
+    bytes[i] = bytes_of(c->unhashed[i].item);
+  }
+  holt_hash_pair(hashes, bytes[0], bytes[1]);
+  for (size_t i = 0; i < count; i++) {
+    const struct holt__unhashed *oldest = &c->unhashed[0];
+    holt_put_u64(oldest->item->bytes + bytes[i].len, hashes[i]);
+    oldest->object->items_hash += hashes[i];
+    holt__object_changed(c, oldest->object);
+    remove_unhashed(c, 0);
+  }
+}
+
+void holt__items_hash_all(struct holt_collections *c) {
+  while (c->unhashed_count > 0) hash_oldest(c);
+}
+
+static void add_large(struct holt_collections *c, struct holt__unhashed added) {
+  c->unhashed = holt_grow(c->unhashed, c->unhashed_count, &c->unhashed_cap, sizeof *c->unhashed);
+  c->unhashed[c->unhashed_count++] = added;
+  c->unhashed_bytes += added.item->value_len;
+  while (c->unhashed_count == UNHASHED_MAX || c->unhashed_bytes > UNHASHED_BYTES_MAX) hash_oldest(c);
+}
+
+static void remove_large(struct holt_collections *c, struct holt_object *object,
+                         const struct holt_item *item) {
+  for (size_t i = 0; i < c->unhashed_count; i++) {
+    if (c->unhashed[i].item != item) continue;
+    remove_unhashed(c, i);
+    return;
+  }
+  object->items_hash -= holt_get_u64(item->bytes + bytes_of(item).len);
+}
+
+void holt__items_rehash(struct holt_collections *c, struct holt_object *object, int side,
+                        const struct holt_item *old, struct holt_item *now) {
+  bool has_large = is_large(old) || is_large(now);
+  if (!has_large && old && now && now->value_len >= PAIRED_BYTES) {
+    uint64_t hashes[2] = {item_seed(object, side, old), item_seed(object, side, now)};
+    holt_hash_pair(hashes, bytes_of(old), bytes_of(now));
+    object->items_hash += hashes[1] - hashes[0];
+    return;
+  }
+  if (is_large(old))
+    remove_large(c, object, old);
+  else if (old)
+    object->items_hash -= holt__item_hash(object, side, old);
+  if (is_large(now))
+    add_large(c, (struct holt__unhashed){.object = object, .item = now, .side = side});
+  else if (now)
+    object->items_hash += holt__item_hash(object, side, now);
+}
+
+static void forget_unhashed(struct holt_collections *c, const struct holt_object *object) {
+  if (holt_object_bytes(object) < HOLT_LARGE_VALUE_BYTES) return;
+  for (size_t i = c->unhashed_count; i > 0; i--)
+    if (c->unhashed[i - 1].object == object) remove_unhashed(c, i - 1);
 }
 
 uint64_t holt__object_hash(const struct holt_object *object) {
@@ -191,6 +260,7 @@ static void object_free(struct holt_object *object) {
 void holt__object_empty(struct holt_collections *c, struct holt_object *object) {
   if (object->type->emptying) object->type->emptying(c, object);
   holt__fences_drop(c, object);
+  forget_unhashed(c, object);
   bury_trees(object, &c->grave);
   object->items_hash = object->to_finalize_hash = 0;
   object->size_beside = 0;

@@ -56,7 +56,7 @@ static size_t count_with_batches(const struct holt_collections *c) {
   return count;
 }
 
-static void write_head(struct holt_writer *out, const struct holt_collections *c) {
+static void write_head(struct holt_writer *out, struct holt_collections *c) {
   holt_write_u32(out, MAGIC);
   holt_write_u32(out, c->version);
   holt_write_u64(out, count_with_batches(c));
@@ -102,7 +102,7 @@ static void freeze_batch(struct frozen_state *state, const struct holt__batch *b
   state->size += frozen->head.len + batch->items.bytes + batch->items.count * (uint64_t)ITEM_HEAD_BYTES;
 }
 
-struct holt_frozen *holt_collections_freeze(const struct holt_collections *c) {
+struct holt_frozen *holt_collections_freeze(struct holt_collections *c) {
   struct frozen_state *state = holt_alloc(sizeof *state);
   state->objects = holt_alloc((count_with_batches(c) + 1) * sizeof *state->objects);
   write_head(&state->head, c);
@@ -352,9 +352,9 @@ static int take_item(struct holt_restore *restore, struct holt_reader *in) {
   }
   struct holt_object *object = restore->object;
   int tree = tree_left(restore);
-  object->items_hash += holt__item_hash(object, tree - 1, item);
-  holt__object_changed(restore->c, object);
   struct holt_item *old = holt_tree_put(tree == 0 ? &object->tree : &object->sides[tree - 1], item);
+  holt__items_rehash(restore->c, object, tree - 1, old, item);
+  holt__object_changed(restore->c, object);
   holt_item_drop(old);
   restore->items_left[tree]--;
   holt__quota_count(restore->c, object);

@@ -7,10 +7,9 @@ bool holt_swap_read(struct holt_swap *swap, const struct holt_data_model *model,
   struct holt__command_view view;
   struct holt__condition condition;
   struct holt__op op;
-  if (!holt_command_is_for(model, command, HOLT_KIND_MAP)) return false;
+  if (!holt__command_has_guarded_object(command)) return false; /* Most commands are read no further. */
   if (holt__command_view(&view, model, command) != 0) return false;
-  if (view.object_count != 1 || view.op_count != 1) return false;
-  if (view.condition_count == 0 || view.condition_count > 2) return false;
+  if (view.objects[0].kind != HOLT_KIND_MAP || view.op_count != 1 || view.condition_count > 2) return false;
 
   holt__condition_next(&view, &condition);
   if (condition.type != HOLT_IF_EQUAL) return false;

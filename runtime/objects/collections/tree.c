@@ -27,7 +27,8 @@ struct holt_tree_node {
 /* --- Items --------------------------------------------------------------------------------------------- */
 
 struct holt_item *holt_item_new_room(struct holt_buf key, size_t value_len, uint64_t revision) {
-  struct holt_item *item = holt_realloc(NULL, sizeof *item + key.len + value_len);
+  size_t spare_bytes = value_len >= HOLT_LARGE_VALUE_BYTES ? sizeof(uint64_t) : 0;
+  struct holt_item *item = holt_realloc(NULL, sizeof *item + key.len + value_len + spare_bytes);
   item->refs = 1;
   item->key_len = (uint32_t)key.len;
   item->value_len = (uint32_t)value_len;
@@ -63,6 +64,13 @@ static inline uint64_t prefix_of(struct holt_buf key) {
 /* As memcmp, for keys with the same prefix. A key that ends within it is the beginning of the other. */
 static inline int compare_rest(struct holt_buf a, struct holt_buf b) {
   if (a.len <= 8 || b.len <= 8) return (a.len > b.len) - (a.len < b.len);
+  /* Keys such as "user:00000000017" share their prefix. The next word decides for them without a call. */
+  size_t common = a.len < b.len ? a.len : b.len;
+  size_t at = common < 16 ? common - 8 : 8;
+  uint64_t first = __builtin_bswap64(holt_get_u64(a.data + at));
+  uint64_t second = __builtin_bswap64(holt_get_u64(b.data + at));
+  if (first != second) return first < second ? -1 : 1;
+  if (common <= 16) return (a.len > b.len) - (a.len < b.len);
   return holt_buf_compare(a, b);
 }
 

@@ -13,7 +13,10 @@
 
 #include "base/buf.h"
 
-/* One key with its value: never changed, counted. */
+enum { HOLT_LARGE_VALUE_BYTES = 16 << 10 };
+
+/* One key with its value: never changed, counted. Behind a large value lie eight spare bytes, in which the
+ * item's owner may note its hash. */
 struct holt_item {
   uint32_t refs;
   uint32_t key_len, value_len;

@@ -122,15 +122,6 @@ static void a_pair_has_the_hashes_of_its_buffers(void **state) {
       holt_hash_pair(hashes, holt_buf(bytes, first), holt_buf(bytes + 99, second));
       assert_int_equal(hashes[0], holt_hash_bytes(3, bytes, first));
       assert_int_equal(hashes[1], holt_hash_bytes(5, bytes + 99, second));
-      for (size_t head = 0; head <= second && head < 20; head++) {
-        uint8_t copy[100] = {0};
-        uint64_t again[2] = {3, 5};
-        memcpy(copy, bytes + 99, head);
-        holt_hash_pair_appending(again, holt_buf(bytes, first), copy, head,
-                                 holt_buf(bytes + 99 + head, second - head));
-        assert_memory_equal(again, hashes, sizeof hashes);
-        assert_memory_equal(copy, bytes + 99, second);
-      }
     }
   }
 }

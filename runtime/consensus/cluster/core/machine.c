@@ -228,6 +228,23 @@ static bool is_evictable(const struct holt__machine *machine, struct holt_buf co
   return holt_command_only_stores(HOLT_CLUSTER_MODEL, command);
 }
 
+static void release_item(void *item) {
+  holt_item_drop(item);
+}
+
+/* The session holds the entry of a large old value, instead of a copy of that value. */
+static void keep_answer(struct holt__machine *machine, struct named named, struct holt_buf answer) {
+  struct holt_answered_item old = holt_collections_take_answered(machine->collections);
+  if (!old.item || answer.len == 0) {
+    holt_item_drop(old.item);
+    holt_sessions_end(named.sessions, named.client, named.seq, answer);
+    return;
+  }
+  struct holt_session_loan loan = {
+      .at = old.at, .bytes = holt_item_value(old.item), .owner = old.item, .release_cb = release_item};
+  holt_sessions_end_with_loan(named.sessions, named.client, named.seq, answer, loan);
+}
+
 static enum holt_session_verdict operate(struct holt__machine *machine, uint64_t index, struct named named,
                                          struct holt_buf command, struct holt__applied *applied) {
   struct holt_buf kept = {0};
@@ -248,7 +265,7 @@ static enum holt_session_verdict operate(struct holt__machine *machine, uint64_t
     if (holt_collections_version(machine->collections) < 4) keep.len = bare_len;
     /* An answer too long to be kept is given to whoever waits now, and not a second time. */
     if (keep.len > HOLT_SESSION_RESULT_MAX) keep.len = 0;
-    holt_sessions_end(named.sessions, named.client, named.seq, keep);
+    keep_answer(machine, named, keep);
     if (is_evictable(machine, command, keep)) {
       holt_sessions_allow_eviction(named.sessions, named.client, named.seq, index);
       bound_answers(machine);

@@ -44,6 +44,7 @@ size_t holt__entries_share(struct holt_raft_entry *entries, const uint64_t *keys
     if (run > 1) {
       entry.len = write_run(entries + i, run, room);
       entry.data = NULL; /* `room` may still move. */
+      entry.is_counted = false;
     }
     entries[kept] = entry;
     i += run > 1 ? run : 1;

@@ -28,7 +28,7 @@ enum { SMALL_BYTES = 4 << 10 }; /* Such a command costs about as much memory as 
 
 static void free_command(struct holt_cluster *c, struct holt__op *op) {
   if (!op->is_relayed) c->requests->own_bytes -= op->len;
-  free(op->command);
+  holt_raft_data_drop(op->command);
   op->command = NULL;
   op->len = 0;
 }
@@ -65,7 +65,7 @@ static struct holt__op *op_new(struct holt_cluster *c, struct holt_cluster_reque
   op->deadline_ms = holt__cluster_now(c) + timeout_ms;
   if (timeout_ms > SHORT_MS) op->hold_ends_ms = holt__cluster_now(c) + (timeout_ms - SHORT_MS) / 2;
   op->len = head.len + rest.len;
-  op->command = holt_realloc(NULL, op->len);
+  op->command = holt_raft_data_new(op->len);
   memcpy(op->command, head.data, head.len);
   if (rest.len > 0) holt_copy(op->command + head.len, rest.data, rest.len);
   op->seq = r->next_seq++;

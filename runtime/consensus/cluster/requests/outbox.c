@@ -156,8 +156,11 @@ static bool set_time(struct holt_cluster *c, struct holt__op *op) {
   if (time.state == HOLT_TIME_UNKNOWN) return false;
   size_t head_len = op->len - command.len;
   if (!holt_command_has_time(command)) {
+    uint8_t *longer = holt_raft_data_new(op->len + HOLT_COMMAND_TIME_BYTES);
+    holt_copy(longer, op->command, op->len);
+    holt_raft_data_drop(op->command);
+    op->command = longer;
     op->len += HOLT_COMMAND_TIME_BYTES;
-    op->command = holt_realloc(op->command, op->len);
     if (!op->is_relayed) c->requests->own_bytes += HOLT_COMMAND_TIME_BYTES;
   }
   uint64_t wall_ms = time.now_s > 0 ? (uint64_t)(time.now_s * 1000) : 0;
@@ -218,12 +221,14 @@ static bool propose_run(struct holt_cluster *c) {
     note_sent(c, op, now);
     keys[count] = sharing_key(op);
     shareable += keys[count] != 0;
+    bool is_final = op->class != HOLT_COMMAND_POP; /* Each try of a pop gets another time. */
     entries[count++] = (struct holt_raft_entry){.type = HOLT_RAFT_COMMAND,
                                                 .client = r->client,
                                                 .seq = op->seq,
                                                 .low = low,
                                                 .data = op->command,
-                                                .len = (uint32_t)op->len};
+                                                .len = (uint32_t)op->len,
+                                                .is_counted = is_final};
     bytes += op->len;
     op->was_alone = count == 1 && (op->is_apart || holt_list_is_empty(&r->unsent));
     if (op->is_apart) break;

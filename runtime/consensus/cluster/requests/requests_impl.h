@@ -33,7 +33,7 @@ struct holt__op {
   struct holt_buf answer; /* then: ours */
   size_t answer_bytes;    /* unless it is OP_HERE: the size that its answer is expected to have */
   size_t len;
-  uint8_t *command; /* ours, until it is answered; the kind of its entry in front */
+  uint8_t *command; /* Counted (raft.h), and held until it is answered. The kind of its entry is in front. */
 };
 
 /* See outbox.c. */

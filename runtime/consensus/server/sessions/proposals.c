@@ -111,9 +111,8 @@ static void on_bye(struct holt__connection *conn) {
 
 static void send_answer(struct holt__connection *conn, uint64_t seq, int code, bool is_applied,
                         struct holt_buf answer) {
-  struct holt_writer *out = holt__answer(conn, HOLT__M_ANSWER, seq, -code);
-  holt_write_u8(out, is_applied);
-  holt_write_bytes(out, answer.data, answer.len);
+  holt_write_u8(holt__answer(conn, HOLT__M_ANSWER, seq, -code), is_applied);
+  holt_channel_write(&conn->channel, answer);
 }
 
 static void describe(struct holt__connection *conn, const char *name) {

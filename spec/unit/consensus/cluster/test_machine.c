@@ -172,6 +172,7 @@ struct write {
 
 static void apply_write(const struct write *write) {
   static uint8_t value[VALUE_BYTES_MAX];
+  memset(value, (uint8_t)write->seq, write->value_bytes);
   struct holt_writer out = {0};
   holt_write_u8(&out, write->session == MEMBER_SESSION ? HOLT__ENTRY_OPERATION : HOLT__ENTRY_RELAYED);
   if (write->session != MEMBER_SESSION) {
@@ -278,6 +279,35 @@ static void the_oldest_answers_of_sets_are_evicted_also_after_a_snapshot(void **
   assert_int_equal(count_lost_answers(7, 1), 0);
 }
 
+/* A session holds the old entry in place of its value. Each way to the answer must put it together. */
+static void a_repeat_gets_a_large_old_value_that_the_map_has_lost(void **state) {
+  (void)state;
+  enum { PLAIN, HASHED, LOADED, WAYS };
+  uint64_t hashes[WAYS];
+  for (int way = PLAIN; way < WAYS; way++) {
+    set_up(NULL);
+    holt_collections_set_version(machine.collections, 8);
+    apply_open(MEMBER_SESSION, 1, 1);
+    struct write write = {.session = MEMBER_SESSION, .seq = 1, .op = HOLT_OP_SET, .value_bytes = 100000};
+    apply_write(&write);
+    write.seq = 2;
+    apply_write(&write);
+    struct holt_writer first = {0};
+    holt_write_bytes(&first, applied.answer.data, applied.answer.len);
+    assert_int_equal(first.data[first.len / 2], 1);
+    apply_write(&(struct write){.session = MEMBER_SESSION, .seq = 3, .op = HOLT_OP_CLEAR});
+    if (way == HASHED) holt__machine_hash(&machine);
+    if (way == LOADED) load_from_snapshot();
+    apply_write(&write);
+    assert_int_equal(applied.answer.len, first.len);
+    assert_memory_equal(applied.answer.data, first.data, first.len);
+    hashes[way] = holt__machine_hash(&machine);
+    assert_true(hashes[way] == hashes[PLAIN]);
+    holt_writer_free(&first);
+    tear_down(NULL);
+  }
+}
+
 static void a_command_can_omit_old_values(void **state) {
   (void)state;
   holt_collections_set_version(machine.collections, 8);
@@ -301,6 +331,7 @@ int main(void) {
       cmocka_unit_test_setup_teardown(only_the_latest_marks_are_kept, set_up, tear_down),
       cmocka_unit_test_setup_teardown(an_earlier_version_keeps_no_mark, set_up, tear_down),
       cmocka_unit_test(the_oldest_answers_of_sets_are_evicted_also_after_a_snapshot),
+      cmocka_unit_test(a_repeat_gets_a_large_old_value_that_the_map_has_lost),
       cmocka_unit_test_setup_teardown(a_command_can_omit_old_values, set_up, tear_down),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

@@ -494,15 +494,20 @@ static void replace_until_done(uint64_t id, uint64_t replaces) {
   assert_true(is_replaced(id, replaces));
 }
 
-/* More at once than the log has room for. */
+/* More at once than the log has room for. Every second entry has counted data, which outlives its proposer.
+ */
 static void propose_many(void) {
   struct holt_raft_entry entries[100];
+  uint8_t *data = holt_raft_data_new(1);
+  *data = 'z';
   for (size_t i = 0; i < 100; i++)
-    entries[i] = (struct holt_raft_entry){.type = HOLT_RAFT_COMMAND, .data = (const uint8_t *)"z", .len = 1};
+    entries[i] =
+        (struct holt_raft_entry){.type = HOLT_RAFT_COMMAND, .data = data, .len = 1, .is_counted = i % 2};
   lab_step(wait_for_leader(),
            (struct holt_raft_event){
                .type = HOLT_RAFT_EV_PROPOSE, .entries = entries, .count = 100, .tag = ++lab.next_tag});
   lab.next_tag += 100;
+  holt_raft_data_drop(data);
 }
 
 static void scenario(void) {

@@ -63,7 +63,7 @@ static inline uint64_t result_number(struct holt_result result, size_t place) {
 }
 
 /* What another member makes of a snapshot. */
-static inline struct holt_collections *replica_copy(const struct holt_collections *c) {
+static inline struct holt_collections *replica_copy(struct holt_collections *c) {
   struct holt_frozen *frozen = holt_collections_freeze(c);
   struct holt_restore *restore = holt_restore_new(MODEL);
   uint8_t piece[97];

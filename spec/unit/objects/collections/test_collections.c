@@ -123,6 +123,27 @@ static void keys_of_zero_bytes_sort_by_their_length(void **state) {
   assert_null(tree.root);
 }
 
+static void keys_with_a_common_beginning_sort_as_bytes(void **state) {
+  (void)state;
+  struct holt_rand rand;
+  holt_rand_seed(&rand, 5);
+  struct holt_tree tree = {0};
+  for (int i = 0; i < KEYS; i++) {
+    uint8_t bytes[24] = {0};
+    for (int k = 0; k < 2; k++) bytes[7 + holt_rand_below(&rand, 17)] = holt_rand_below(&rand, 2) ? 1 : 255;
+    struct holt_buf key = holt_buf(bytes, 7 + holt_rand_below(&rand, 18));
+    struct holt_item *old = holt_tree_put(&tree, holt_item_new(key, holt_buf(NULL, 0), 0));
+    assert_true(old == NULL || holt_buf_is_equal(holt_item_key(old), key));
+    holt_item_drop(old);
+  }
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, &tree, holt_buf(NULL, 0));
+  const struct holt_item *last = holt_cursor_next(&cursor);
+  for (const struct holt_item *item; (item = holt_cursor_next(&cursor)) != NULL; last = item)
+    assert_true(holt_buf_compare(holt_item_key(last), holt_item_key(item)) < 0);
+  holt_tree_clear(&tree);
+}
+
 static void a_walk_frees_the_overwritten_items_that_it_has_passed(void **state) {
   (void)state;
   static struct holt_item *olds[KEYS];
@@ -572,6 +593,7 @@ int main(void) {
       cmocka_unit_test(a_tree_holds_what_a_plain_table_would),
       cmocka_unit_test(a_shared_tree_does_not_see_later_changes),
       cmocka_unit_test(keys_of_zero_bytes_sort_by_their_length),
+      cmocka_unit_test(keys_with_a_common_beginning_sort_as_bytes),
       cmocka_unit_test(a_walk_frees_the_overwritten_items_that_it_has_passed),
       cmocka_unit_test(a_walk_begins_at_the_key_sought),
       STORY(each_operation_on_a_map_answers),
