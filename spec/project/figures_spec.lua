@@ -36,6 +36,8 @@ local function assert_readme_quotes_page(top)
     assert.is_truthy(page:find(other:match("%a+ %d[%d.]+") or "", 1, true), other)
     count = count + 1
   end
+  assert.matches("| jobs from Node%.js with the library[^\n]+| [Bb]ull[Mm][Qq] ", rows)
+  assert.matches("| `map:set` of 100 kB", rows, 1, true) -- holt loses this like-for-like row.
   assert.is_true(count >= 4)
   assert.is_true(count <= 8)
 end
