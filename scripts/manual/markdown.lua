@@ -25,9 +25,10 @@ M.USUAL = {
   { type = "number", words = "seconds", "timeout", "seconds", "ttl", "wait", "delay", "visibility", "within", "request_timeout" },
   { type = "string", words = "a string",
     "name", "id", "text", "bytes", "path", "subject", "pattern", "event", "field", "address", "lease", "tenant", "prefix", "payload",
-    "topic", "url", "hash", "code", "message", "format", "error", "script", "node" },
-  { type = "integer", words = "an integer", "count", "limit", "fence", "revision", "sequence", "size", "position", "attempts", "most" },
-  { type = "boolean", words = "a boolean", "closed", "is_…" },
+    "topic", "url", "hash", "code", "message", "format", "error", "script", "node", "group", "worker", "digest", "trace_id" },
+  { type = "integer", words = "an integer", "count", "limit", "fence", "revision", "sequence", "size", "position", "attempts", "most",
+    "concurrency", "priority", "workers", "max_bytes" },
+  { type = "boolean", words = "a boolean", "closed", "stale", "force", "linearizable", "is_…", "has_…" },
   { type = "function", words = "a function", "f" },
   { type = "any", words = "any value", "key", "value", "expected", "item", "body", "result", "input", "why", "..." },
 }
@@ -59,7 +60,7 @@ end
 local function is_usual(name, type)
   for _, usual in ipairs(M.USUAL) do
     if usual.type == type then
-      return lists.find(usual, (name:gsub("^is_.+", "is_…"))) ~= nil
+      return lists.find(usual, (name:gsub("^is_.+", "is_…"):gsub("^has_.+", "has_…"))) ~= nil
     end
   end
   return false
@@ -93,11 +94,19 @@ local function title_of(path, anchor)
   error(("%s has no heading %s"):format(path, anchor))
 end
 
+---A description without the summaries of other pages. After "See", the path of a section and a colon, the rest of the paragraph
+---repeats that section for editors. The reference only refers to the section.
+---@param text string|nil
+---@return string
+local function without_summaries(text)
+  return ((text or ""):gsub("(See docs/[%w_/.#-]+): [^\n]+", "%1."))
+end
+
 ---Text of a description: paths of pages and of their sections become links with their titles.
 ---@param text string|nil
 ---@return string
 function M.text(text)
-  return ((text or ""):gsub("docs/([%w_/-]+%.md)(#?[%w_-]*)", function(page, anchor)
+  return (without_summaries(text):gsub("docs/([%w_/-]+%.md)(#?[%w_-]*)", function(page, anchor)
     local target = page:match("^reference/(.+)$") or "../" .. page
     return ("[%s](%s%s)"):format(title_of("docs/" .. page, anchor), target, anchor)
   end))
@@ -352,7 +361,7 @@ local function add_results(sentences, index, item, page)
     end
   end
   local is_only_true = fails and #results == 1 and results[1] == "`true`"
-  if #results > 0 and not is_only_true and not (is_simple and names_results(item.description or "")) then
+  if #results > 0 and not is_only_true and not (is_simple and names_results(without_summaries(item.description))) then
     sentences[#sentences + 1] = "Returns " .. table.concat(results, #results == 2 and " and " or "; ") .. "."
   end
   sentences[#sentences + 1] = fails and errors_sentence(codes, page) or nil
@@ -400,7 +409,19 @@ function M.split_default(description)
   return words:match("^%s*(.-)$"), default
 end
 
----What stands in brackets behind the name of a field: its type, unless the name or the default shows that, and its default.
+-- The type that the first words of a description imply.
+local OPENINGS = { Whether = "boolean", Seconds = "number", ["How many"] = "integer", ["The number of"] = "integer" }
+
+local function is_implied(field)
+  for words, type in pairs(OPENINGS) do
+    if field.type == type and (field.description or ""):find("^" .. words .. " ") then
+      return true
+    end
+  end
+  return false
+end
+
+---What stands in brackets behind the name of a field: its default, and its type unless the name, default or description shows that.
 ---@param index holt.DocsIndex
 ---@param field table
 ---@param page string
@@ -408,7 +429,7 @@ end
 function M.notes(index, field, page)
   local _, default = M.split_default(field.description)
   local is_literal = default and (default:find('^[%d"]') or default == "true" or default == "false")
-  local is_shown = is_literal and is_plain(field.type)
+  local is_shown = is_literal and is_plain(field.type) or is_implied(field)
   local notes = {}
   notes[1] = not is_shown and not is_usual(field.name, field.type) and M.type(index, field.type, page) or nil
   notes[#notes + 1] = default and (is_literal and "default " or "default: ") .. M.text(default)

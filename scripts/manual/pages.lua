@@ -315,14 +315,6 @@ local function function_page(index, page)
       end
     end
   end
-  local titles = {}
-  for _, line in ipairs(sections) do
-    local title = line:match("^## (%u%w*)$")
-    titles[#titles + 1] = title and ("[%s](#%s)"):format(title, markdown.anchor(title))
-  end
-  if #titles > 3 then
-    add(lines, table.concat(titles, ", "), "")
-  end
   if page.has_shared_errors then
     add(lines, "## Errors", "")
     for _, shared in ipairs(markdown.SHARED_ERRORS) do
@@ -451,6 +443,7 @@ local OPTION_FLAGS = {
   ["queue options"] = { place = "queues.md#queueoptions",
     "visibility", "attempts", "dead", "rate", "concurrency", "max-jobs", "remember", "keep" },
   ["workflow start"] = { place = "workflows.md#startoptions", "delay", "at", "key", "key-seed", "priority", "tenant" },
+  sim = { place = "simulation.md#simoptions", "clients", "seeds", "seed", "setup" },
   ["workflow options"] = { place = "workflows.md#workflowoptions", "visibility", "attempts", "rate" },
 }
 

@@ -38,6 +38,11 @@ describe("docs/reference", function()
     assert.equal("See [Hot reload](../run/reload.md#hot-reload).", markdown.text("See docs/run/reload.md#hot-reload."))
   end)
 
+  it("only links to a section that a description sums up for editors", function()
+    local description = "Reload. See docs/run/reload.md#hot-reload: It runs again.\n\nMore."
+    assert.equal("Reload. See [Hot reload](../run/reload.md#hot-reload).\n\nMore.", markdown.text(description))
+  end)
+
   it("has the flags that verbs share once, and a link to them at each verb that takes them", function()
     local page = texts["command-line.md"]
     assert.equal(1, select(2, page:gsub("connect to a member at host:port", "")))

@@ -219,9 +219,9 @@ function Node:object(name, options) end
 ---@return holt.Error? err not_found, locked, no_quorum, unknown, timeout, closed
 function Node:destroy(name, options) end
 
----Run `f()` in a task each time this node becomes the leader. When leadership ends, the task is canceled, and what it has started ends.
----After an error or `nil, err` the same happens, and `f` starts again with exponential backoff.
----A client never leads, and logs a warning.
+---Run `f()` in a task each time this node becomes the leader. See docs/use/objects.md#leader-election: When leadership ends, the task is
+---canceled, and what it has started ends. After an error or `nil, err` the same happens, and `f` starts again with exponential backoff. A
+---client never leads, and logs a warning.
 ---@param f fun(): ...
 ---@return holt.Office
 function Node:on_leader(f) end
@@ -295,8 +295,8 @@ function Node:release_lock(name, lease, options) end
 ---@return holt.Error? err no_quorum, timeout, denied, closed
 function Node:holders(name, options) end
 
----Run `body(t)` as an atomic transaction. The body must not wait, and may run several times. A direct read or a send in it raises.
----A body that returns `nil, err` aborts it, as `t:abort(err)` does. After a write, `false, reason` raises an error.
+---Run `body(t)` as an atomic transaction. See docs/use/transactions.md: The body must not wait, and may run several times. A direct read or
+---a send in it raises. A body that returns `nil, err` aborts it, as `t:abort(err)` does. After a write, `false, reason` raises an error.
 ---`optimistic` saves the round trip before the body, whose first run may then read an older state.
 ---@param body fun(t: holt.Txn): ...
 ---@param options? { timeout?: number, fence?: integer, optimistic?: boolean } The fence applies to each object that the transaction writes.
@@ -500,8 +500,8 @@ function Map:set(key, value, options) end
 ---@return integer? revision
 function Map:insert(key, value, options) end
 
----Set a key whose value is `expected`. Returns true, or false and the current value.
----Raises if the entry has a TTL or a lease, and neither the options nor the handle's `ttl` say what becomes of it.
+---Set a key whose value is `expected`. Returns true, or false and the current value. See docs/use/maps.md#ttl-and-expiration: Raises if the
+---entry has a TTL or a lease, and neither the options nor the handle's `ttl` say what becomes of it.
 ---@param key any
 ---@param value any
 ---@param expected any
@@ -510,10 +510,11 @@ function Map:insert(key, value, options) end
 ---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Map:update_if(key, value, expected, options) end
 
----Replace a value by what `f` returns for it, atomically. `f` gets nil for an absent key, and removes the entry by returning nil.
----If it returns nothing, or `nil, err`, the entry stays, and the call returns false, or that error. `f` may run again, and must not wait.
----Raises if `f` reads a shared object, sends an event, or changes its table and returns nothing.
----Raises if the entry has a TTL or a lease, and neither the options nor the handle's `ttl` say what becomes of it.
+---Replace a value by what `f` returns for it, atomically. `f` gets nil for an absent key, and removes the entry by returning nil. If it
+---returns nothing, or `nil, err`, the entry stays, and the call returns false, or that error. See
+---docs/use/maps.md#atomic-read-modify-write: `f` may run again, and must not wait. Raises if `f` reads a shared object, sends an event, or
+---changes its table and returns nothing. Raises if the entry has a TTL or a lease, and neither the options nor the handle's `ttl` say what
+---becomes of it.
 ---@param key any
 ---@param f fun(value: any): any, any
 ---@param options? holt.MapUpdateOptions
@@ -579,23 +580,23 @@ function Map:ttl_of(key, options) end
 ---@return holt.CopyStatus
 function Map:copy(options) end
 
----Iterate over new changes, or over the changes after the revision `since`. If those are not kept, the watch raises `compacted`; with
----`resync` it first returns the current entries instead. With `resync` and no `timeout`, a client's first read waits out an outage.
----With `key` it has only the changes of that key, and `clear`; that excludes `prefix`.
+---Iterate over new changes, or over the changes after the revision `since`. With `key` it has only the changes of that key, and `clear`;
+---that excludes `prefix`. See docs/use/maps.md#watch-a-map: If the changes are not kept, the watch raises `compacted`; with `resync` it
+---first returns the current entries instead. With `resync` and no `timeout`, a client's first read waits out an outage.
 ---@param options? { key?: any, prefix?: string, since?: integer, resync?: boolean, timeout?: number } `timeout` ends a quiet watch.
 ---@return holt.Watch
 function Map:watch(options) end
 
----Run `f(key, owner)` in a task for each key of this node's share. It starts again after an error or a reload, and is canceled when the
----key or the ownership ends. What it has started ends with it.
+---Run `f(key, owner)` in a task for each key of this node's share. See docs/use/owners.md#the-owners-function: It starts again after an
+---error or a reload, and is canceled when the key or the ownership ends. What it has started ends with it.
 ---@param f fun(key: any, owner: holt.Owner): ...
 ---@param options? holt.OwnOptions
 ---@return holt.Owners|nil owners
 ---@return holt.Error? err exists, denied, limit, closed
 function Map:own(f, options) end
 
----Ask the owner of a key, and wait for what its handler returns. The call waits through a hand-over, and runs at most once. After an
----error, `err.may_have_run` says whether the handler has run or still can.
+---Ask the owner of a key, and wait for what its handler returns. See docs/use/owners.md#calls: The call waits through a hand-over, and runs
+---at most once. After an error, `err.may_have_run` says whether the handler has run or still can.
 ---@param key any
 ---@param request? any One value; put several into a table.
 ---@param options? { timeout?: number } Default: the handle's timeout, within the deadline of the request being handled.
@@ -657,8 +658,9 @@ local Owner = {}
 ---@param f fun(request: any): ...
 function Owner:serve(f) end
 
----Like `node:txn`, but it fails with `fenced` once the ownership has ended. It still works in the function's `<close>` cleanup, unless the
----key may have moved. After `unknown`, the cleanup is fenced, and the owner's function starts again.
+---Like `node:txn`, but it fails with `fenced` once the ownership has ended. See docs/use/owners.md#fencing: It still works in the
+---function's `<close>` cleanup, unless the key may have moved. After `unknown`, the cleanup is fenced, and the owner's function starts
+---again.
 ---@param body fun(t: holt.Txn): ...
 ---@param options? { timeout?: number, fence?: integer, optimistic?: boolean }
 ---@return true|nil ok
@@ -795,10 +797,10 @@ local SharedEmitter = {}
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
----Run `f(...)` at each event of this name, with its own copy of the values. Calls for one publisher's `notify` events run one at a time,
----in order, unless `concurrency` allows more. With `concurrency = 1`, all calls do.
----A call that fails leaves no subscriber, so after `unknown`, `err:outcome()` fails with `timeout`.
----With `timeout = math.huge`, the call waits out any outage.
+---Run `f(...)` at each event of this name, with its own copy of the values. A call that fails leaves no subscriber, so after `unknown`,
+---`err:outcome()` fails with `timeout`. With `timeout = math.huge`, the call waits out any outage. See
+---docs/use/emitters.md#order-and-concurrency: Calls for one publisher's `notify` events run one at a time, in order, unless `concurrency`
+---allows more. With `concurrency = 1`, all calls do.
 ---@param event string
 ---@param f function
 ---@param options? { meta?: any, timeout?: number, concurrency?: integer } Other nodes can read `meta` in `subscriptions`.

@@ -24,8 +24,8 @@ local Job = {}
 ---@return boolean
 function Job:is_held() end
 
----Report that the job is done, which removes it. Fails with `timeout` if the lease has expired. A queue with `keep` stores `result`, unless
----it cannot be encoded or exceeds 256 KiB; that gets a warning.
+---Report that the job is done, which removes it. Fails with `timeout` if the lease has expired. See docs/use/jobs.md#results: A queue with
+---`keep` stores `result`, unless it cannot be encoded or exceeds 256 KiB; that gets a warning.
 ---@param options? { result?: any, timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err timeout, no_quorum, unknown, closed, full

@@ -77,8 +77,9 @@ function holt.after(seconds, f, ...) end
 ---@return holt.Timer
 function holt.every(seconds, f) end
 
----Say that the script has set its handlers, although its top level goes on. Events that were kept for its nodes and that no handler took
----become a `gap`. Without this call, the script has started when its top level returns, or after `start_timeout`.
+---Say that the script has set its handlers, although its top level goes on. See docs/use/events.md#while-a-script-starts: Events that were
+---kept for its nodes and that no handler took become a `gap`. Without this call, the script has started when its top level returns, or
+---after `start_timeout`.
 function holt.started() end
 
 ---Run `f(reason)` after the script's work in progress has ended. The reason is "reload" after a reload, and "stop" at SIGTERM, Ctrl-C, the
@@ -140,9 +141,9 @@ function holt.array(t) end
 ---@return any? data
 function holt.require(name) end
 
----End the process without a graceful shutdown. It waits up to two seconds until the events of `node:emit` and `emitter:notify` are
----acknowledged, and no code of the script runs meanwhile. If some remain, the code 0 becomes 1.
----With tracing on, it first sends the queued spans, for at most two seconds.
+---End the process without a graceful shutdown. With tracing on, it first sends the queued spans, for at most two seconds. See
+---docs/run/reload.md#events-at-an-exit: It waits up to two seconds until the events of `node:emit` and `emitter:notify` are acknowledged,
+---and no code of the script runs meanwhile. If some remain, the code 0 becomes 1.
 ---@param code? integer 0 to 255. Default 0.
 function holt.exit(code) end
 
@@ -217,9 +218,9 @@ function Channel:send(value, options) end
 ---@return holt.Error? err closed, timeout.
 function Channel:receive(options) end
 
----Receive values in a loop, until the channel is closed and empty. A reload lets the round in progress end before the new script's loop
----receives, and works off a channel outside `holt.stash` that a handler has sent to. A stop waits until the loop is idle and the channel
----is empty.
+---Receive values in a loop, until the channel is closed and empty. See docs/use/tasks.md#channels-in-a-shutdown-or-reload: A reload lets
+---the round in progress end before the new script's loop receives, and works off a channel outside `holt.stash` that a handler has sent to.
+---A stop waits until the loop is idle and the channel is empty.
 ---@param options? holt.Timeout For each round; the loop raises `timeout`. Default: no limit.
 ---@return fun(): any
 function Channel:values(options) end
@@ -229,8 +230,8 @@ function Channel:values(options) end
 ---@field batch? integer The handler gets a list of up to this many values.
 ---@field linger? number Seconds that a value waits at most for its batch or the channel to fill. It needs `batch`. Default: 0.
 
----Call a handler for each value, or for each batch. A call that fails is reported, and not repeated. A shutdown or reload works off the
----channel. A later `work` replaces this one.
+---Call a handler for each value, or for each batch. A later `work` replaces this one. See docs/use/tasks.md#work-off-a-channel: A call that
+---fails is reported, and not repeated. A shutdown or reload works off the channel.
 ---@param handler fun(value: any): any, any
 ---@param options? holt.ChannelWorkOptions
 ---@return holt.ChannelWorkers

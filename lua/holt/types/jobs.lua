@@ -23,8 +23,9 @@ local Queue = {}
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, codec, wrong_kind, option_conflict, too_large
 function Queue:push(...) end
 
----Remove and return the first item that has not expired; nil if there is none within `wait` seconds.
----A stop or reload waits for the task until its next `pop`, its end, or `drain_timeout` after this pop.
+---Remove and return the first item that has not expired; nil if there is none within `wait` seconds. See
+---docs/run/reload.md#graceful-shutdown: A stop or reload waits for the task until its next `pop`, its end, or `drain_timeout` after this
+---pop.
 ---@param options? { wait?: number, timeout?: number, fence?: integer }
 ---@return any item
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, fenced
@@ -187,8 +188,8 @@ function Queue:counts(options) end
 ---@field linearizable? boolean See every write that was acknowledged anywhere before.
 ---@field timeout? number Seconds.
 
----Returns true and the result of a job, or false and why the job is dead, canceled or expired. The queue needs `keep`. A third result is
----"expired" for an expired job, or says why the result of a job that is done was not kept.
+---Returns true and the result of a job, or false and why the job is dead, canceled or expired. The queue needs `keep`. See
+---docs/use/jobs.md#results: A third result is "expired" for an expired job, or says why the result of a job that is done was not kept.
 ---Fails with `timeout` if the job has not ended, and with `not_found` if neither job nor result exists.
 ---@param id string|integer
 ---@param options? holt.ResultOptions

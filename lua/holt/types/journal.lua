@@ -131,8 +131,9 @@ local JournalEvents = {}
 ---@return self
 function JournalEvents:on(name, f) end
 
----Write an entry. Returns its hash when it is on the disk. After an error with `err.hash` the entry is on this disk, but too few other
----replicas have it. With `err.may_have_run` and no `err.hash`, its outcome is unknown. A repeated `id` gives the first hash and `true`.
+---Write an entry. Returns its hash when it is on the disk. A repeated `id` gives the first hash and `true`. See
+---docs/use/journal.md#append-entries: After an error with `err.hash` the entry is on this disk, but too few other replicas have it. With
+---`err.may_have_run` and no `err.hash`, its outcome is unknown.
 ---@param name string The name of the message.
 ---@param message any
 ---@param options? holt.EmitOptions
@@ -180,8 +181,9 @@ function Log:get(hash) end
 ---@return holt.Error? err not_found, closed
 function Log:cursor(name, where) end
 
----Let the cursors and groups of this node give up the entries up to this position that they cannot read. They handle all others.
----A handler that is failing at such a position now gives up its entry too, into `dead`. It fails with `not_found` or `closed`.
+---Let the cursors and groups of this node give up the entries up to this position that they cannot read. They handle all others. It fails
+---with `not_found` or `closed`. See docs/use/journal.md#skipping-an-entry: A handler that is failing at such a position now gives up its
+---entry too, into `dead`.
 ---@param position integer
 ---@return true|nil ok
 ---@return integer|holt.Error count The number of handlers and readers that were waiting there.

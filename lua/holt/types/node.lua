@@ -131,9 +131,9 @@ function Node:flush(options) end
 ---@return holt.NotResumed|holt.Error|nil reason [Why not](../use/reconnects.md#why-a-start-has-not-resumed); after `nil`, `closed`.
 function Node:resumed(options) end
 
----Send an event to all other nodes that listen to its subject. Of the node's own handlers only those with `own = true` run. Waits while
----a linked peer is busy, or such a handler. If one (`err.node`) takes nothing for 30 s, the error is `stalled`, and the others got the
----event. For a client, a frozen peer and an own handler, that time is one second.
+---Send an event to all other nodes that listen to its subject. Of the node's own handlers only those with `own = true` run. Waits while a
+---linked peer is busy, or such a handler. See docs/use/events.md#backpressure: If one (`err.node`) takes nothing for 30 s, the error is
+---`stalled`, and the others got the event. For a client, a frozen peer and an own handler, that time is one second.
 ---
 ---A node without a link, and without an absent peer for which it keeps events, discards an event that none of its handlers receives, and
 ---counts it in `stats().no_peer`. A node that listens or connects also reports `dropped`, and warns at most once a minute. What a handler

@@ -7,8 +7,9 @@
 ---@field executable string The program `holt` that the kit runs. Set it to start nodes of another release.
 local test = {}
 
----Start the nodes of a topology on free ports, each in a process of its own. Wait until all links are up and each cluster has a leader.
----Each data directory of the topology is replaced by an empty one, unless the spec has chosen it. The whole topology file sees `env`.
+---Start the nodes of a topology on free ports, each in a process of its own. Wait until all links are up and each cluster has a leader. The
+---whole topology file sees `env`. See docs/use/testing.md#data-directories: Each data directory of the topology is replaced by an empty
+---one, unless the spec has chosen it.
 ---@param topology string|holt.TopologyFile Path of a topology file, or what such a file returns. A table needs no `base_port`.
 ---@param options? { args?: string[], env?: table<string, string>, options?: holt.NodeOptions, timeout?: number } Wins over the topology.
 ---@return holt.TestGroup
@@ -30,9 +31,9 @@ function test.start(options) end
 ---@param options? holt.Timeout Default timeout: 10.
 function test.settle(options) end
 
----Switch pedantic mode on. There a service in the spec's process must not raise, `test.up` and `restart` wait for the top level of each
----script, and `cut` refuses unknown names. With `false`, unexpected errors and crashes are only printed, and fail no spec.
----This holds to the end of the spec, `describe` or file that calls it; in a helper of busted, for all files.
+---Switch pedantic mode on. With `false`, unexpected errors and crashes are only printed, and fail no spec. This holds to the end of the
+---spec, `describe` or file that calls it; in a helper of busted, for all files. See docs/use/testing.md#pedantic-mode: There a service in
+---the spec's process must not raise, `test.up` and `restart` wait for the top level of each script, and `cut` refuses unknown names.
 ---@param is_on? boolean Default true.
 function test.pedantic(is_on) end
 
