@@ -82,7 +82,8 @@ function Postgres:execute(sql, ...) end
 function Postgres:transaction(f, options) end
 
 ---Run `f` with one connection, whose advisory locks, settings and temporary tables last until `f` ends. Each statement commits by itself.
----The error comes from `f`, or is `connection_reset` with `has_run` if the connection was lost after the last statement of `f`.
+---See docs/use/postgres.md#sessions: The error comes from `f`, or is `connection_reset` with `has_run` if the connection was lost after the
+---last statement of `f`.
 ---@param f fun(session: holt.PostgresSession): any, any
 ---@param options? holt.PostgresSessionOptions
 ---@return any result The results of `f`, or true if it has none.

@@ -40,8 +40,8 @@ function holt.redis(url, options) end
 ---@field events holt.Emitter `connected`, `disconnected` (err) and `error` (err).
 local Redis = {}
 
----Run a command and wait for its reply: `redis:call("SET", "key", 1)`. WATCH and MULTI belong to the calling task.
----An EXEC with a failed command gives `remote_error`, although its other commands have run: `err.replies` has all replies.
+---Run a command and wait for its reply: `redis:call("SET", "key", 1)`. See docs/use/redis.md#transactions: WATCH and MULTI belong to the
+---calling task. An EXEC with a failed command gives `remote_error`, although its other commands have run: `err.replies` has all replies.
 ---@param ... string|number
 ---@return any reply The reply; null is nil, or `holt.null` within lists.
 ---@return holt.Error? err unknown, connection_refused, connection_reset, timeout, permission, again, busy, remote_error, closed
