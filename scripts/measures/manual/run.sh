@@ -83,7 +83,7 @@ measure_manual() {
   local run name raw=build/figures.txt
   prepare
   . scripts/measures/lib/measure.sh
-  check_installed nats zeromq etcd bullmq
+  check_installed nats zeromq etcd bullmq rq
   begin_run manual
   version zeromq ZeroMQ pkg-config --modversion libzmq
   version etcd etcd etcd --version
@@ -104,6 +104,8 @@ measure_manual() {
     step bus
     step members
     step emitter
+    step node-caller
+    step python-caller
     step tls bus_raw_64B bus_call_64B
     for name in client-sets client-jobs member-jobs node-jobs workflows client-maps mass-expiry deliveries confirmations contention; do
       step "$name"
