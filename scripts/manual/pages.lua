@@ -478,7 +478,7 @@ end
 
 -- Flags that the head of the page describes, each with the patterns of a help that says no more than that.
 local PLAIN_FLAGS = {
-  json = { "^print JSON$", "^print .* as a JSON object$", "^print one JSON object per %l+$", "^print the %l+ as JSON$" },
+  json = { "^print JSON$", "^print .* as a JSON object$", "^print one JSON object per %l+$", "^print the result as JSON$" },
   limit = { "^maximum number of %l+ to print %(default: all%)$" },
   tenant = { "^apply only to this tenant's %l+$" },
   text = { "even if %l+ %l+ valid JSON$" },
