@@ -1,7 +1,36 @@
 --- Calls that acquire a lease or a lock. If the caller is canceled meanwhile, the lease or lock must be given back.
 -- @module holt.objects.shield
 local core = require("holt.core")
-local defer = require("holt.util.defer")
+
+---@class holt.Shield
+---@field take fun(): ...
+---@field give_back fun(...)
+---@field hurry? fun()
+---@field state "awaited"|"told"|"abandoned" What has become of the caller.
+---@field results? table
+local Shield = {}
+
+---@param self holt.Shield
+local function run(self)
+  local results = table.pack(self.take())
+  self.results = results
+  if self.state == "abandoned" then
+    self.give_back(table.unpack(results, 1, results.n))
+  end
+end
+
+function Shield:__close()
+  if self.state == "told" then
+    return
+  elseif self.results then
+    core.go_quiet(self.give_back, table.unpack(self.results, 1, self.results.n))
+    return
+  end
+  self.state = "abandoned"
+  if self.hurry then
+    self.hurry()
+  end
+end
 
 ---Run `take()` to its end, even if the caller is canceled. The caller gets its results; if the caller was canceled, `give_back`
 ---gets them.
@@ -10,28 +39,13 @@ local defer = require("holt.util.defer")
 ---@param hurry? fun() Runs at such a cancel, to make a `take` end that would wait for long.
 ---@return any ...
 return function(take, give_back, hurry)
-  local results, is_told, is_alone = nil, false, false
-  local task = core.go_quiet(function()
-    results = table.pack(take())
-    if is_alone then
-      give_back(table.unpack(results, 1, results.n))
-    end
-  end)
-  local _ <close> = defer(function()
-    if not is_told and results then
-      core.go_quiet(give_back, table.unpack(results, 1, results.n))
-    elseif not is_told then
-      is_alone = true
-      if hurry then
-        hurry()
-      end
-    end
-  end)
-  local ok, err = task:join()
+  local self <close> = setmetatable({ take = take, give_back = give_back, hurry = hurry, state = "awaited", results = nil }, Shield)
+  local ok, err = core.go_quiet(run, self):join()
   core.raise_if_canceled()
-  is_told = true
+  self.state = "told"
   if not ok then
     error(err, 0)
   end
+  local results = assert(self.results)
   return table.unpack(results, 1, results.n)
 end

@@ -5,7 +5,7 @@ local core = require("holt.core")
 
 local M = {}
 
-local PAUSE = 0.1 -- Seconds before a holder asks, so that a briefly held lock costs no question.
+local PAUSE = 0.05 -- Seconds before a holder asks, so that a briefly held lock costs no question.
 local REFUSAL_PAUSE = 10 -- The least seconds after a refusal. Renewals notice a destroy meanwhile.
 
 local serial = 0

@@ -40,9 +40,10 @@ end
 
 ---@param key string It replaces an earlier grant with this key.
 ---@param count integer
-function Grants:add(key, count)
+---@param since? number When it was given, by default now. No grant that is there may be younger.
+function Grants:add(key, count, since)
   self:remove(key)
-  self.by_key[key] = self.list:push({ key = key, count = count, due = core.now() + LAPSE })
+  self.by_key[key] = self.list:push({ key = key, count = count, due = (since or core.now()) + LAPSE })
   self.turns = self.turns + count
 end
 

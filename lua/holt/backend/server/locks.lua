@@ -1,14 +1,18 @@
 --- Clients wait at their member for a lock. Only the first of them takes a ticket in the log, where it waits among the members
 -- and their first clients. The other side is holt.backend.client.lock.
+--
+-- The first client always gets a turn at once, so that *lone turn* is only noted. The second client makes the wait queue.
 -- @module holt.backend.server.locks
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local must = require("holt.util.must")
 local wait_queues = require("holt.backend.server.wait_queue")
 
 local M = { now = {}, later = {} }
 
 local AHEAD_MAX = 16 -- tickets of one member that wait in the log
+local LONE_MAX = 1000 -- lone turns of one client; they do not lapse by themselves, as the turns of a wait queue do
 
 ---`about` of a wait queue has the newest `limit`, and the `tickets` that wait in the log, by the gate of their question.
 ---@type holt.WaitRules
@@ -32,6 +36,55 @@ local RULES = {
   end,
 }
 
+---@alias holt.LoneTurn { asker: holt.Asker, id: integer, since: number }
+
+---@class holt.Node
+---@field _lone_turns? table<string, holt.LoneTurn> By the name of the lock.
+
+---Remove the lone turn for this lock.
+---@param node holt.Node
+---@param name string
+local function end_lone_turn(node, name)
+  local own = node._lone_turns[name].asker.kept[RULES]
+  own.count = own.count - 1
+  node._lone_turns[name] = nil
+end
+
+-- A client has gone.
+local function end_lone_turns(own)
+  local node = own.asker.node
+  for name, turn in pairs(own.count > 0 and node._lone_turns or {}) do
+    if turn.asker == own.asker then
+      end_lone_turn(node, name)
+    end
+  end
+end
+
+---@param asker holt.Asker
+---@param name string
+---@param id integer
+---@return boolean is_given
+local function give_lone_turn(asker, name, id)
+  local node = asker.node
+  must(asker:may_read(name))
+  node._lone_turns = node._lone_turns or {}
+  asker.kept[RULES] = asker.kept[RULES] or { asker = asker, count = 0, close = end_lone_turns }
+  local own = asker.kept[RULES]
+  if node._lone_turns[name] or own.count == LONE_MAX or wait_queues.find(asker, RULES, name, "") then
+    return false
+  end
+  own.count = own.count + 1
+  node._lone_turns[name] = { asker = asker, id = id, since = core.now() }
+  return true
+end
+
+---@param node holt.Node
+---@param name string
+---@return holt.LoneTurn|nil
+local function lone_turn_of(node, name)
+  return node._lone_turns and node._lone_turns[name]
+end
+
 ---@param asker holt.Asker
 ---@param name string
 ---@param limit integer
@@ -40,6 +93,11 @@ local function open(asker, name, limit)
   wait_queues.check_count(limit, 1)
   local waits = wait_queues.open(asker, RULES, name, "", { tickets = {} })
   waits.about.limit = math.min(limit, math.maxinteger // 2)
+  local lone = lone_turn_of(asker.node, name)
+  if lone then
+    waits:adopt(lone.asker, lone.id, lone.since)
+    end_lone_turn(asker.node, name)
+  end
   return waits
 end
 
@@ -50,6 +108,11 @@ end
 ---@param id integer
 ---@return integer
 function M.later.wait(asker, name, limit, id)
+  wait_queues.check_count(limit, 1)
+  wait_queues.check_count(id, 1)
+  if give_lone_turn(asker, name, id) then
+    return 1
+  end
   return open(asker, name, limit):wait(asker, id, 1)
 end
 
@@ -58,6 +121,10 @@ end
 ---@param name string
 ---@param id integer
 function M.now.finish(asker, name, id)
+  local lone = lone_turn_of(asker.node, name)
+  if lone and lone.asker == asker and lone.id == id then
+    return end_lone_turn(asker.node, name)
+  end
   local waits = wait_queues.find(asker, RULES, name, "")
   if waits then
     waits:finish(asker, id)

@@ -109,6 +109,14 @@ function Waits:wait(asker, id, wanted)
   return (self.waiters:wait(nil, { key = grants.key(asker, id), wanted = wanted }))
 end
 
+---Count a turn that was given before the wait queue existed. Call it before any other turn is given.
+---@param asker holt.Asker
+---@param id any
+---@param since number
+function Waits:adopt(asker, id, since)
+  self.grants:add(grants.key(asker, id), 1, since)
+end
+
 ---The client has used these turns, or does not need them.
 ---@param asker holt.Asker
 ---@param id any
