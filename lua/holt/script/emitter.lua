@@ -370,7 +370,7 @@ function Emitter:fire(name, ...)
     if tell then
       core.go_quiet(call_quietly, handler, tell, ...)
     else
-      core.name_task(core.go(call, handler, ...), "task", handler.f)
+      core.go_detached(handler.f, call, handler, ...)
     end
   end
   return #hearers > 0
@@ -406,7 +406,7 @@ local function start_first(self, name, is_decoded, ...)
   local handler, bound = hearers[1], self.bounded
   if handler then
     bound.running = bound.running + 1
-    core.name_task(core.go(bound.run, handler, true, ...), "task", handler.f)
+    core.go_detached(handler.f, bound.run, handler, true, ...)
   end
   return hearers
 end
@@ -417,7 +417,7 @@ local function begin(self, name, decode, ...)
   local hearers = start_first(self, name, pcall(decode, ...))
   for i = 2, #hearers do
     bound.running = bound.running + 1
-    core.name_task(core.go(decode_and_run, bound, hearers[i], decode, ...), "task", hearers[i].f)
+    core.go_detached(hearers[i].f, decode_and_run, bound, hearers[i], decode, ...)
   end
 end
 

@@ -83,6 +83,12 @@ function core.task_room(what, count) end
 ---@param most? integer nil: the default.
 function core.limit_tasks(most) end
 
+---Like go, without a handle, so that the next task can reuse the coroutine at once.
+---@param named function In messages the task has the place of this function.
+---@param f function
+---@param ... any
+function core.go_detached(named, f, ...) end
+
 ---In messages the task is called "KIND at the place of f".
 ---@param task holt.Task
 ---@param kind string

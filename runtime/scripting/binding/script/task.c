@@ -213,10 +213,32 @@ static void set_where(lua_State *L, struct lua_task *self, const char *kind, int
 
 enum manner { PUBLIC /* and loud */, LOUD, QUIET, UNCOUNTED /* and quiet */ };
 
+/* Give `self` a coroutine, and move the function and its arguments there: the top `count` values. */
+static void launch(lua_State *L, struct lua_task *self, int count) {
+  struct holt_script *script = self->script;
+  self->has_ended = true; /* until it has a coroutine */
+  holt_list_init(&self->joiners);
+  self->task = holt_task_new(script, job_of_new_task(script), self);
+  if (self->task == NULL) {
+    if (!self->has_handle) free(self);
+    luaL_error(L, "not enough memory for one more task");
+    return;
+  }
+  self->has_ended = false;
+  if (self->is_counted) holt_script_tasks(script)->used++;
+  lua_State *co = holt_task_stack(self->task);
+  if (!lua_checkstack(co, count + 4)) {
+    self->is_cancel_asked = true;
+    holt_task_cancel(self->task);
+    luaL_error(L, "too many arguments for a task");
+    return;
+  }
+  lua_xmove(L, co, count);
+}
+
 static int start(lua_State *L, enum manner manner) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
   int count = lua_gettop(L);
-  struct holt_script *script = holt_script_of(L);
   struct lua_task **box = lua_newuserdatauv(L, sizeof(void *), 0);
   *box = NULL;
   luaL_setmetatable(L, TASK_TYPE);
@@ -224,26 +246,27 @@ static int start(lua_State *L, enum manner manner) {
 
   struct lua_task *self = holt_alloc(sizeof *self);
   *box = self;
-  self->script = script;
+  self->script = holt_script_of(L);
   self->has_handle = true;
   self->is_public = manner == PUBLIC;
   self->is_quiet = manner == QUIET || manner == UNCOUNTED;
   self->is_counted = manner != UNCOUNTED;
-  self->has_ended = true; /* until it has a coroutine */
-  holt_list_init(&self->joiners);
   set_where(L, self, "task", 2);
-  self->task = holt_task_new(script, job_of_new_task(script), self);
-  if (self->task == NULL) return luaL_error(L, "not enough memory for one more task");
-  self->has_ended = false;
-  if (self->is_counted) holt_script_tasks(script)->used++;
-  lua_State *co = holt_task_stack(self->task);
-  if (!lua_checkstack(co, count + 4)) {
-    self->is_cancel_asked = true;
-    holt_task_cancel(self->task);
-    return luaL_error(L, "too many arguments for a task");
-  }
-  lua_xmove(L, co, count);
+  launch(L, self, count);
   return 1;
+}
+
+/* go_detached(named, f, ...): as `go`, without a handle, which would keep the coroutine out of the pool until
+ * it is collected. In messages the task has the place of the function `named`. */
+static int l_go_detached(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  luaL_checktype(L, 2, LUA_TFUNCTION);
+  struct lua_task *self = holt_alloc(sizeof *self);
+  self->script = holt_script_of(L);
+  self->is_counted = true;
+  set_where(L, self, "task", 1);
+  launch(L, self, lua_gettop(L) - 1);
+  return 0;
 }
 
 /* name_task(task, kind, f): in messages the task is "KIND at the place of f" */
@@ -800,6 +823,7 @@ void holt_binding_tasks(lua_State *L) {
                                        {"chore", l_chore},
                                        {"go", l_go},
                                        {"go_quiet", l_go_quiet},
+                                       {"go_detached", l_go_detached},
                                        {"as_transport", l_as_transport},
                                        {"go_within", l_go_within},
                                        {"task_room", l_task_room},
