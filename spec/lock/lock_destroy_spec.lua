@@ -48,3 +48,30 @@ describe("a lock that is destroyed by force", function()
     end)
   end)
 end)
+
+describe("locks that a node takes together", function()
+  for _, holder in ipairs { "n1", "c1" } do
+    it("are released, kept and lost one by one at " .. holder, function()
+      simulate(function(s)
+        s:eval(holder, [[
+          locks, lost = {}, {}
+          for i = 1, 300 do
+            holt.go(function()
+              locks[i] = node:lock("seat " .. i, { ttl = 3, cancel = false })
+              locks[i]:on("lost", function() table.insert(lost, i) end)
+              if i % 2 == 1 then assert(locks[i]:close()) end
+            end)
+          end
+          function count_held() return #require("holt.util.lists").filter(locks, function(lock) return lock:is_held() end) end
+        ]])
+        s:run(10)
+        s:eval("n2", "assert(node:destroy('lock:seat 130', { force = true }))")
+        s:run(0.5)
+        assert.same({ { 130 }, 149 }, { s:eval(holder, "return lost, count_held()") })
+        s:cut(holder)
+        s:run(3.1)
+        assert.same({ 150, 0, true }, { s:eval(holder, "return #lost, count_held(), next(node.doors) == nil") })
+      end)
+    end)
+  end
+end)

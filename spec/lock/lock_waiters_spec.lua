@@ -350,3 +350,32 @@ describe("under faults", function()
     end
   end)
 end)
+
+describe("the turn of the only client that wants a lock", function()
+  local script = SCRIPT:gsub("members = 3", "members = 1")
+  local ONE_MEMBER = { script = test.write("lone.lua", script), nodes = 1, clients = 2, seeds = 1 }
+  local ASK = "assert(require('holt.backend.client.ask').call(node, 5, 'locks.wait', ..., 1, 1000))"
+
+  test.sim("is forgotten when it is used, and when the client goes", ONE_MEMBER, function(s)
+    s:ready()
+    s:eval("c1", "take():close()")
+    s:run(1)
+    assert.same({}, s:eval("n1", "node._lone_turns"))
+    s:eval("c1", ASK, "lock:door")
+    assert.equal("lock:door", (s:eval("n1", "(next(node._lone_turns))")))
+    s:crash("c1")
+    s:run(1)
+    assert.same({}, s:eval("n1", "node._lone_turns"))
+  end)
+
+  test.sim("holds up the next client until it lapses, and not at all if it is old", ONE_MEMBER, function(s)
+    local TAKE = "local began = holt.now() take():close() return holt.now() - began"
+    s:ready()
+    s:eval("c1", ASK, "lock:door")
+    assert.near(LAPSE, s:eval("c2", TAKE), 0.1)
+    s:run(1)
+    s:eval("c1", ASK, "lock:door")
+    s:run(1)
+    assert.is_true(s:eval("c2", TAKE) < LAPSE / 2)
+  end)
+end)

@@ -264,7 +264,7 @@ describe("what the editor shows is what there is:", function()
     ["holt.SharedEmitterEvent"] = function() return node:emitter("e").events end,
     ["holt.SubscriptionsEvent"] = function() return node:emitter("e").subscriptions.handlers end,
     ["holt.JournalEvent"] = function() return assert(node:journal("j")).events end,
-    ["holt.LockEvent"] = function() return assert(node:lock("events")):on("lost", print).hold.events end,
+    ["holt.LockEvent"] = function() return assert(node:lock("events")).events end,
   }) do
     it("the events of " .. alias, function()
       local there, described = {}, {}
