@@ -104,6 +104,7 @@ measure_manual() {
     step bus
     step members
     step emitter
+    step locks
     step node-caller
     step python-caller
     step tls bus_raw_64B bus_call_64B

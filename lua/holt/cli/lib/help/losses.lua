@@ -28,7 +28,8 @@ return {
     name = "resync",
     meaning = "the listeners of a shared object have missed changes",
     advice = "Listen with object:on(\"resync\", f), and read the object again. With a count, the listeners were too slow: make them "
-      .. "faster, or raise events_max. Without one, the node has caught up after a start, an outage or a restore.",
+      .. "faster, or raise events_max. Without one, the node has caught up after a start, an outage or a restore. "
+      .. "At an emitter it means that this node may have missed events.",
     page = "docs/use/objects.md",
   },
 }
