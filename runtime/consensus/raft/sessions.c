@@ -229,17 +229,19 @@ static void make_room(struct holt__session *session) {
   session->answers = holt_realloc(session->answers, session->cap * sizeof *session->answers);
 }
 
-/* The table takes the memory of `answer`. */
-static inline void insert(struct holt_sessions *sessions, uint64_t client, struct answer answer) {
+/* `data` and `loan` are taken. */
+static void insert(struct holt_sessions *sessions, uint64_t client, uint64_t seq, size_t len, uint8_t *data,
+                   struct holt_session_loan *loan) {
+  HOLT_ASSERT(len <= HOLT_SESSION_RESULT_MAX);
   struct holt__session *session = holt_map_get(&sessions->clients, client);
   HOLT_ASSERT(session != NULL);
   make_room(session);
-  size_t at = place_of(session, answer.seq);
+  size_t at = place_of(session, seq);
   struct answer *slot = &session->answers[session->head + at];
   if (at < session->count) memmove(slot + 1, slot, (session->count - at) * sizeof *slot);
-  *slot = answer;
+  *slot = (struct answer){.seq = seq, .len = (uint32_t)len, .data = data, .loan = loan};
   session->count++;
-  slot->is_unhashed = answer.len >= LARGE_ANSWER_BYTES;
+  slot->is_unhashed = len >= LARGE_ANSWER_BYTES;
   if (slot->is_unhashed)
     sessions->unhashed_count++;
   else
@@ -248,26 +250,22 @@ static inline void insert(struct holt_sessions *sessions, uint64_t client, struc
 
 void holt_sessions_end(struct holt_sessions *sessions, uint64_t client, uint64_t seq,
                        struct holt_buf result) {
-  HOLT_ASSERT(result.len <= HOLT_SESSION_RESULT_MAX);
   uint8_t *data = holt_realloc(NULL, result.len + 1);
   if (result.len > 0) holt_copy(data, result.data, result.len);
-  insert(sessions, client, (struct answer){.seq = seq, .len = (uint32_t)result.len, .data = data});
+  insert(sessions, client, seq, result.len, data, NULL);
 }
 
 void holt_sessions_end_with_loan(struct holt_sessions *sessions, uint64_t client, uint64_t seq,
                                  struct holt_buf result, struct holt_session_loan loan) {
   size_t end = loan.at + loan.bytes.len;
-  HOLT_ASSERT(result.len <= HOLT_SESSION_RESULT_MAX);
   HOLT_ASSERT(loan.bytes.len > 0);
   HOLT_ASSERT(end <= result.len);
-  struct answer answer = {.seq = seq,
-                          .len = (uint32_t)result.len,
-                          .data = holt_realloc(NULL, result.len - loan.bytes.len + 1),
-                          .loan = holt_alloc(sizeof loan)};
-  holt_copy(answer.data, result.data, loan.at);
-  holt_copy(answer.data + loan.at, result.data + end, result.len - end);
-  *answer.loan = loan;
-  insert(sessions, client, answer);
+  uint8_t *rest = holt_realloc(NULL, result.len - loan.bytes.len + 1);
+  holt_copy(rest, result.data, loan.at);
+  holt_copy(rest + loan.at, result.data + end, result.len - end);
+  struct holt_session_loan *kept = holt_alloc(sizeof *kept);
+  *kept = loan;
+  insert(sessions, client, seq, result.len, rest, kept);
 }
 
 /* --- Eviction ------------------------------------------------------------------------------------------ */

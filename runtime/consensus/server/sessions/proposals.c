@@ -259,7 +259,11 @@ static bool on_operation(struct holt__connection *conn, struct holt_reader *in) 
   op.may_share = flags & HOLT__MAY_SHARE;
   op.command = holt_read_rest(in);
   if (in->failed) return false;
-  struct check check = {.conn = conn};
+  struct check check; /* Zeroing its long message would take a twentieth of a small write's time. */
+  check.conn = conn;
+  check.first = holt_buf(NULL, 0);
+  check.err.code = 0;
+  check.err.message[0] = '\0';
   bool is_taken = op.session != 0 && op.session == conn->session && has_room(conn, op.command.len);
   int rc = is_taken ? check_command(&check, &op) : HOLT_EAGAIN;
   if (rc == HOLT_EAGAIN) {
