@@ -89,7 +89,7 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   else if (is_passed_on)
     holt__spread(events, holt_overlay_match(events->overlay, wire->subject), wire, e->msg, e, false);
   if (is_for_us && match != &none && holt__awaits_repair(events, origin, e)) return true;
-  if (match != &none)
+  if (is_for_us && match != &none)
     holt__deliver(events, e, wire, match, is_tapped ? wire : NULL);
   else if (is_tapped)
     holt__send_to_taps(events, e, wire);
