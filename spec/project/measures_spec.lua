@@ -35,6 +35,10 @@ describe("the measure", function()
     assert_fills_table("maps", measure("scripts/measures/client-maps"))
   end)
 
+  it("transfer exports what it has imported", function()
+    assert.is_table(measure("scripts/measures/transfer", "10")["export command_cpu"])
+  end)
+
   it("member-jobs fills its table", function()
     assert_fills_table("member-jobs", measure("scripts/measures/member-jobs"))
   end)

@@ -243,7 +243,12 @@ end
 local builders = {}
 
 function builders.set(op, list, key, value, ttl)
-  table.move({ 1, op.set, key, value, false }, 1, 5, #list + 1, list)
+  local count = #list -- Most items come here, so this builder makes no table.
+  list[count + 1] = 1
+  list[count + 2] = op.set
+  list[count + 3] = key
+  list[count + 4] = value
+  list[count + 5] = false
   if ttl > 0 then
     table.move({ 1, op.touch, key, false, { ttl, WRITTEN } }, 1, 5, #list + 1, list)
   end
@@ -330,8 +335,8 @@ end
 local function unpack_items(bytes)
   local items, at = {}, 1
   while at <= #bytes do
-    local item = {}
-    item[1], item[2], item[3], item[4], item[5], item[6], item[7], at = string.unpack("<s1s4s4i8i8s2s2", bytes, at)
+    local item = { string.unpack("<s1s4s4i8i8s2s2", bytes, at) }
+    at = table.remove(item)
     items[#items + 1] = item
   end
   return items

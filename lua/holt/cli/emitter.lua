@@ -1,10 +1,10 @@
 --- holt emitter: publish on a shared emitter, and list its subscribers.
 local asking = require("holt.cli.lib.ask")
+local core = require("holt.core")
 local emit = require("holt.cli.emit")
 local jobs = require("holt.cli.lib.terminal.jobs")
 local limit = require("holt.cli.lib.terminal.limit")
 local lists = require("holt.util.lists")
-local sorted_json = require("holt.cli.lib.sorted_json")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.objects.verbs")
 
@@ -40,7 +40,7 @@ end
 local function print_table(subscribers)
   local rows = { { event = "event", node = "node", meta = "meta" } }
   for _, one in ipairs(subscribers) do
-    local meta = one.meta == nil and "-" or assert(sorted_json.encode(one.meta))
+    local meta = one.meta == nil and "-" or assert(core.json_encode_sorted(one.meta))
     table.insert(rows, { event = jobs.text(one.event), node = jobs.text(one.node), meta = meta })
   end
   local event_width, node_width = 0, 0

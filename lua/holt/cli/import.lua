@@ -45,7 +45,7 @@ local NOTHING = passes.NOTHING
 ---@field wrong integer Lines.
 ---@field doubts integer Warnings.
 ---@field items string[] Of the step that is being gathered.
----@field lines string[] Their line numbers, packed.
+---@field lines integer[] Their line numbers.
 ---@field bytes integer
 local Import = {}
 Import.__index = Import
@@ -54,42 +54,38 @@ Import.__index = Import
 
 function Import:end_step()
   if #self.items > 0 and self.spool and self.wrong == 0 then
-    self.spool:add(string.pack("<I4s4s4", #self.objects, table.concat(self.lines), table.concat(self.items)))
+    local lines = string.pack("<" .. ("i8"):rep(#self.lines), table.unpack(self.lines))
+    self.spool:add(string.pack("<I4s4s4", #self.objects, lines, table.concat(self.items)))
     local name = self.objects[#self.objects].name
     self.steps_left[name] = (self.steps_left[name] or 0) + 1
   end
   self.items, self.lines, self.bytes = {}, {}, 0
 end
 
----@param item string
----@return string sort
----@return table? job
-local function sort_of(item)
-  local sort, bytes = string.unpack("<s1s4", item)
-  if sort ~= "job" then
-    return sort
-  end
-  local _, job = core.msgpack_decode(bytes)
-  return sort, job
-end
-
 ---@param number integer
 ---@param item string
 function Import:add(number, item)
-  if self.bytes + #item > STEP_BYTES or #self.items == STEP_LINES then
+  local size = #item
+  if self.bytes + size > STEP_BYTES or #self.items == STEP_LINES then
     self:end_step()
   end
-  self.items[#self.items + 1], self.lines[#self.lines + 1] = item, string.pack("<i8", number)
-  self.bytes = self.bytes + #item
-  import_runs.note(self.objects[#self.objects], item)
-  local largest, sort, job = self.largest[self.objects[#self.objects]], sort_of(item)
-  for _, field in ipairs(REACHED_QUEUES) do
-    local queue = job and job[field]
-    if queue and not largest["names " .. queue] then
-      largest["names " .. queue] = { line = number, item = item }
+  local place = #self.items + 1
+  self.items[place] = item
+  self.lines[place] = number
+  self.bytes = self.bytes + size
+  local of = self.objects[#self.objects]
+  local largest, sort = self.largest[of], string.unpack("s1", item)
+  if sort == "job" then
+    local _, job = core.msgpack_decode((select(2, string.unpack("<s1s4", item))))
+    import_runs.note(of, job)
+    for _, field in ipairs(REACHED_QUEUES) do
+      local queue = job[field]
+      if queue and not largest["names " .. queue] then
+        largest["names " .. queue] = { line = number, item = item }
+      end
     end
   end
-  if not largest[sort] or #item > #largest[sort].item then
+  if not largest[sort] or size > #largest[sort].item then
     largest[sort] = { line = number, item = item }
   end
 end
@@ -122,8 +118,8 @@ function Import:read(file, path)
     elseif items and #items > 0 then
       self.entries = self.entries + 1
     end
-    for _, item in ipairs(items or {}) do
-      self:add(number, item)
+    for i = 1, items and #items or 0 do
+      self:add(number, items[i])
     end
     if problem then
       term.say("import: line %d: %s", number, problem)

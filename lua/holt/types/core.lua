@@ -465,6 +465,17 @@ function core.msgpack_decode(bytes) end
 ---@return string problem Only without a text.
 function core.json_encode(value, number, depth_max, keeps_keys) end
 
+---The same with the fields of each object in the order of their names, so that equal values give equal texts in every process.
+---@param value any
+---@return string|nil text
+---@return string problem Only without a text.
+function core.json_encode_sorted(value) end
+
+---The sorted JSON of one value in MessagePack.
+---@param bytes string
+---@return string|nil text Nil unless reading it as a field of an object is sure to give these bytes again.
+function core.msgpack_to_json(bytes) end
+
 ---@param parse function The `decode` of lua-cjson.
 ---@param text string
 ---@param keeps_lists? boolean Mark the empty lists as `holt.json.keep_lists` does.

@@ -12,6 +12,7 @@ struct holt_json_options {
   lua_Integer argument; /* The value's place among the arguments, for messages. */
   int depth_max;
   bool keeps_keys; /* Refuse a table that would be read back with other keys. */
+  bool sorts_keys; /* Write the fields of each object in the order of their names. */
 };
 
 /* Append the value on top of the stack to `out`. Returns 0, or HOLT_ECODEC with a sentence that says where in

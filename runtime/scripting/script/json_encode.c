@@ -5,11 +5,14 @@
  *   be gaps, it is an object. An empty table is an object, unless it is marked as an array.
  * - If a table has both an integer and its text as keys, it is refused. With `keeps_keys`, so is each
  *   table whose integer keys do not make it a list without gaps.
+ * - With `sorts_keys` the fields of an object are reordered after they were written. If all keys are
+ *   integers, they have their numeric order, and otherwise that of their bytes.
  * - Strings are written as they are, apart from the escapes that JSON demands. */
 #include <errno.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/utf8.h"
 #include "scripting/script/codec.h"
@@ -30,6 +33,7 @@ struct encoder {
   struct holt_writer *out;
   struct holt_err *err;
   bool keeps_keys;
+  bool sorts_keys;
   size_t estimate_bytes;
   int extra_depth;
 };
@@ -215,8 +219,58 @@ static int check_key(struct encoder *e, int table, const struct holt_codec_path 
                     "index the table with tostring(key)");
 }
 
-/* The first key and its value lie above the table. */
-static int encode_object(struct encoder *e, int table, const struct holt_codec_path *path) {
+/* A field of an object that is to be sorted. */
+struct field {
+  struct holt_buf name; /* Borrowed from the table. An integer key has none until the object is written. */
+  lua_Integer number;
+  size_t start, end; /* Its text in the output, without the comma. */
+};
+
+static void note_field(struct encoder *e, int key, size_t start, struct holt_writer *fields) {
+  struct field field = {.start = start, .end = e->out->len};
+  if (lua_isinteger(e->L, key))
+    field.number = lua_tointeger(e->L, key);
+  else
+    field.name.data = (const uint8_t *)lua_tolstring(e->L, key, &field.name.len);
+  holt_write_bytes(fields, &field, sizeof field);
+}
+
+static int compare_names(const void *left, const void *right) {
+  const struct field *a = left, *b = right;
+  return holt_buf_compare(a->name, b->name);
+}
+
+static int compare_numbers(const void *left, const void *right) {
+  const struct field *a = left, *b = right;
+  return (a->number > b->number) - (a->number < b->number);
+}
+
+/* The fields end the output. They are appended in their order, and then moved back. */
+static void sort_fields(struct holt_writer *out, struct field *fields, size_t count) {
+  size_t start = fields[0].start, len = out->len - start;
+  uint8_t *sorted = holt_writer_grow(out, len + 1), *to = sorted;
+  bool has_strings = false;
+  for (struct field *field = fields; field < fields + count; field++) {
+    if (field->name.data != NULL) {
+      has_strings = true;
+    } else {
+      const char *digits = (const char *)out->data + field->start + 1;
+      field->name = holt_buf(digits, strcspn(digits, "\""));
+    }
+  }
+  qsort(fields, count, sizeof *fields, has_strings ? compare_names : compare_numbers);
+  for (const struct field *field = fields; field < fields + count; field++) {
+    memcpy(to, out->data + field->start, field->end - field->start);
+    to += field->end - field->start;
+    *to++ = ',';
+  }
+  memcpy(out->data + start, sorted, len);
+  out->len = start + len;
+}
+
+/* The first key and its value lie above the table. `fields` is NULL unless they are to be sorted. */
+static int encode_fields(struct encoder *e, int table, const struct holt_codec_path *path,
+                         struct holt_writer *fields) {
   struct holt_codec_path inner = {.outer = path, .L = e->L, .key = table + 1};
   char separator = '{';
   do {
@@ -224,14 +278,26 @@ static int encode_object(struct encoder *e, int table, const struct holt_codec_p
     if (rc != 0) return rc;
     put_char(e->out, separator);
     separator = ',';
+    size_t start = e->out->len;
     rc = encode_key(e, &inner);
     put_char(e->out, ':');
     if (rc == 0) rc = encode(e, table + 2, &inner);
     if (rc != 0) return rc;
+    if (fields != NULL) note_field(e, table + 1, start, fields);
     lua_settop(e->L, table + 1);
   } while (lua_next(e->L, table) != 0);
-  put_char(e->out, '}');
   return 0;
+}
+
+static int encode_object(struct encoder *e, int table, const struct holt_codec_path *path) {
+  struct holt_writer fields = {0};
+  int rc = encode_fields(e, table, path, e->sorts_keys ? &fields : NULL);
+  if (e->sorts_keys) {
+    if (rc == 0) sort_fields(e->out, (void *)fields.data, fields.len / sizeof(struct field));
+    holt_writer_free(&fields);
+  }
+  put_char(e->out, '}');
+  return rc;
 }
 
 static int encode_table(struct encoder *e, int table, struct holt_codec_path *path) {
@@ -273,6 +339,7 @@ static int encode_top(lua_State *L, const struct holt_json_options *options, str
                       .out = out,
                       .err = err,
                       .keeps_keys = options->keeps_keys,
+                      .sorts_keys = options->sorts_keys,
                       .extra_depth = options->depth_max - HOLT_CODEC_DEPTH_MAX};
   struct holt_codec_path path = {.L = L, .index = options->argument};
   int top = lua_gettop(L);

@@ -313,6 +313,13 @@ function M.split(read, longest)
   longest = longest or M.LONGEST
   local number, piece, at, is_over = 0, "", 1, false
   return function()
+    local line_end = piece and piece:find("\n", at, true)
+    if line_end then -- Most lines lie within one piece.
+      local line = piece:sub(at, line_end - 1)
+      number = number + 1
+      at = line_end + 1
+      return number, #line <= longest and line, #line + 1
+    end
     local parts, size = {}, 0
     while not is_over do
       local stop = piece:find("\n", at, true)

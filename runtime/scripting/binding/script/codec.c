@@ -36,19 +36,12 @@ static int l_msgpack_decode(lua_State *L) {
   return count + 1;
 }
 
-/* json_encode(value, number of the argument, depth_max, keeps_keys) -> text | nil, problem;
- * upvalue 1 is the writer */
-static int l_json_encode(lua_State *L) {
+/* Return the text of the value on top of the stack, or nil and a problem. Upvalue 1 is the writer. */
+static int push_json(lua_State *L, const struct holt_json_options *options) {
   struct holt_writer *out = lua_touserdata(L, lua_upvalueindex(1));
-  lua_Integer argument = luaL_optinteger(L, 2, 1), depth_max = luaL_optinteger(L, 3, HOLT_CODEC_DEPTH_MAX);
-  luaL_argcheck(L, depth_max >= HOLT_CODEC_DEPTH_MAX && depth_max <= 1000, 3,
-                "internal error: expected a depth of 100 to 1000");
   struct holt_err err;
-  struct holt_json_options options = {
-      .argument = argument, .depth_max = (int)depth_max, .keeps_keys = lua_toboolean(L, 4)};
-  lua_settop(L, 1);
   out->len = 0;
-  if (holt_json_encode(L, &options, out, &err) != 0) {
+  if (holt_json_encode(L, options, out, &err) != 0) {
     holt_writer_free(out);
     lua_pushnil(L);
     lua_pushstring(L, err.message);
@@ -57,6 +50,41 @@ static int l_json_encode(lua_State *L) {
   lua_pushlstring(L, (const char *)out->data, out->len);
   if (out->cap > KEPT_BYTES) holt_writer_free(out);
   return 1;
+}
+
+/* json_encode(value, number of the argument, depth_max, keeps_keys) -> text | nil, problem */
+static int l_json_encode(lua_State *L) {
+  lua_Integer argument = luaL_optinteger(L, 2, 1), depth_max = luaL_optinteger(L, 3, HOLT_CODEC_DEPTH_MAX);
+  luaL_argcheck(L, depth_max >= HOLT_CODEC_DEPTH_MAX && depth_max <= 1000, 3,
+                "internal error: expected a depth of 100 to 1000");
+  struct holt_json_options options = {
+      .argument = argument, .depth_max = (int)depth_max, .keeps_keys = lua_toboolean(L, 4)};
+  lua_settop(L, 1);
+  return push_json(L, &options);
+}
+
+/* json_encode_sorted(value) -> text | nil, problem */
+static int l_json_encode_sorted(lua_State *L) {
+  lua_settop(L, 1);
+  return push_json(
+      L, &(struct holt_json_options){.argument = 1, .depth_max = HOLT_CODEC_DEPTH_MAX, .sorts_keys = true});
+}
+
+/* msgpack_to_json(bytes) -> the sorted text, if reading it as a field of an object is sure to give these
+ * bytes again | nil */
+static int l_msgpack_to_json(lua_State *L) {
+  struct holt_writer *out = lua_touserdata(L, lua_upvalueindex(1));
+  struct holt_buf bytes;
+  struct holt_err err;
+  bytes.data = (const uint8_t *)luaL_checklstring(L, 1, &bytes.len);
+  lua_settop(L, 1);
+  if (holt_msgpack_decode(L, bytes, &err) != 1 || !holt_json_is_exact(L)) return 0;
+  out->len = 0;
+  if (holt_msgpack_encode(L, 2, 2, out, &err) != 0) return 0;
+  if (!holt_buf_is_equal(bytes, holt_buf(out->data, out->len))) return 0;
+  lua_settop(L, 2);
+  return push_json(L, &(struct holt_json_options){
+                          .argument = 1, .depth_max = HOLT_CODEC_DEPTH_MAX - 1, .sorts_keys = true});
 }
 
 static int l_json_is_exact(lua_State *L) {
@@ -108,8 +136,11 @@ void holt_binding_codecs(lua_State *L) {
       {"msgpack_decode", l_msgpack_decode}, {"json_is_exact", l_json_is_exact},
       {"json_pick", l_json_pick},           {"keep_map", l_keep_map},
       {"is_kept_map", l_is_kept_map},       {NULL, NULL}};
-  static const luaL_Reg encoders[] = {
-      {"msgpack_encode", l_msgpack_encode}, {"json_encode", l_json_encode}, {NULL, NULL}};
+  static const luaL_Reg encoders[] = {{"msgpack_encode", l_msgpack_encode},
+                                      {"json_encode", l_json_encode},
+                                      {"json_encode_sorted", l_json_encode_sorted},
+                                      {"msgpack_to_json", l_msgpack_to_json},
+                                      {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
   struct holt_writer *out = lua_newuserdatauv(L, sizeof *out, 0);
   *out = (struct holt_writer){0};

@@ -6,7 +6,6 @@ local core = require("holt.core")
 local jobs = require("holt.cli.lib.terminal.jobs")
 local json = require("holt.json")
 local json_reader = require("holt.util.json_reader")
-local sorted_json = require("holt.cli.lib.sorted_json")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.objects.verbs")
 local wide = require("holt.util.wide")
@@ -48,7 +47,7 @@ local function show(value, is_json)
   if type(value) == "string" and not is_json then
     term.print(value)
   else
-    term.print(assert(sorted_json.encode(value)))
+    term.print(assert(core.json_encode_sorted(value)))
   end
 end
 

@@ -6,7 +6,6 @@ local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local options = require("holt.util.options")
-local sorted_json = require("holt.cli.lib.sorted_json")
 local tables = require("holt.util.tables")
 local term = require("holt.cli.lib.term")
 
@@ -43,7 +42,7 @@ end
 
 ---@param value any
 function M.print_json(value)
-  term.print(assert(sorted_json.encode(value)))
+  term.print(assert(core.json_encode_sorted(value)))
 end
 
 ---@param operation holt.api.Operation

@@ -19,13 +19,11 @@ local function is_of_run(job)
   return job.id ~= nil and store.workflow_of(job.reply or "") ~= nil
 end
 
----Note an operation of the input.
+---Note a job of the input.
 ---@param of holt.ImportedObject
----@param item string
-function M.note(of, item)
-  local sort, fields = string.unpack("<s1s4", item)
-  local job = sort == "job" and select(2, core.msgpack_decode(fields))
-  if job and is_of_run(job) then
+---@param job { reply?: string, id?: string }
+function M.note(of, job)
+  if is_of_run(job) then
     of.jobs_of_runs = of.jobs_of_runs or {}
     of.jobs_of_runs[job.id] = true
   end

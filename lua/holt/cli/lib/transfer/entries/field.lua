@@ -6,7 +6,6 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local json_reader = require("holt.util.json_reader")
-local sorted_json = require("holt.cli.lib.sorted_json")
 
 local M = {}
 
@@ -21,6 +20,14 @@ M.RAW = RAW
 ---The kinds that an export carries, with their default options: its codecs, see codecs.agreement.
 M.OPTIONS = { map = "\1\1", record = "\0\1", queue = "\0\1", counter = "\0\0" }
 
+---By the name of a field, that of its form in base64. Each is built once, since an import needs several for each line.
+---@type table<string, string>
+M.BASE64_NAME = setmetatable({}, { __index = function(names, name)
+  names[name] = name .. "64"
+  return names[name]
+end })
+
+-- The value was decoded with its empty lists kept.
 local function bytes_of(codec, value)
   if codec == RAW then
     if type(value) ~= "string" then
@@ -28,7 +35,7 @@ local function bytes_of(codec, value)
     end
     return value
   elseif codec == MSGPACK then
-    return core.msgpack_encode(json.keep_lists(value))
+    return core.msgpack_encode(value)
   elseif codec == JSON then
     return json.encode(value)
   end
@@ -53,13 +60,19 @@ end
 
 -- The value as JSON, or nil if JSON would lose information.
 local function text_of(codec, bytes)
+  local usual = codec == MSGPACK and core.msgpack_to_json(bytes)
+  if usual then
+    return usual
+  end
   local value = value_of(codec, bytes)
-  local text = value ~= nil and sorted_json.encode(value)
+  local text = value ~= nil and core.json_encode_sorted(value)
   if not text or not utf8.len(text) then
     return nil
   end
-  if codec ~= RAW and type(value) ~= "string" and math.type(value) ~= "integer" then -- read it back, as deep as it lies in a line
-    value = (json_reader.decode("[" .. text .. "]") or {})[1]
+  if codec == JSON and type(value) == "table" and core.json_is_exact({ value }) then
+    return text
+  elseif codec ~= RAW and type(value) ~= "string" and math.type(value) ~= "integer" then -- read it back, as deep as it lies in a line
+    value = (json_reader.decode("[" .. text .. "]", true) or {})[1]
   end
   if codec == JSON and type(value) == "table" then -- the order of its fields is not part of it
     return text
@@ -75,7 +88,7 @@ end
 function M.write(name, codec, bytes)
   local text = text_of(codec, bytes)
   if text then
-    return ('"%s":%s'):format(name, text)
+    return '"' .. name .. '":' .. text
   end
   return ('"%s64":"%s"'):format(name, core.to_base64(bytes))
 end
@@ -87,7 +100,7 @@ end
 ---@return string|nil
 ---@return string? problem
 function M.read(line, name, codec)
-  local text = line[name .. "64"]
+  local text = line[M.BASE64_NAME[name]]
   if text ~= nil then
     local bytes = type(text) == "string" and core.from_base64(text)
     return bytes or nil, not bytes and ("\"%s64\" is not base64"):format(name) or nil

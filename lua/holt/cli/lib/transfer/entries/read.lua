@@ -16,6 +16,8 @@ local M = {}
 M.ITEM = "<s1s4s4i8i8s2s2" -- an operation, for string.pack
 
 local KEY_MAX = core.constants.limit.key
+local BRACE = ("{"):byte()
+local BASE64_NAME = field.BASE64_NAME
 
 ---@class holt.ImportedObject
 ---@field name string
@@ -86,7 +88,7 @@ end
 ---@param name string
 ---@return boolean
 local function has(line, name)
-  return line[name] ~= nil or line[name .. "64"] ~= nil
+  return line[name] ~= nil or line[BASE64_NAME[name]] ~= nil
 end
 
 ---@param line table
@@ -108,7 +110,7 @@ end
 ---@return any
 local function option(line, name, rule)
   local value = line[name]
-  if value == nil and line[name .. "64"] ~= nil then
+  if value == nil and line[BASE64_NAME[name]] ~= nil then
     value = bytes(line, name, field.RAW)
   elseif value == nil or value == json.null then
     return nil
@@ -136,7 +138,7 @@ end
 ---@param sort string
 local function check_fields(line, sort)
   local known, unknown = FIELDS[sort], nil
-  for name in pairs(line) do
+  for name in next, line do
     if not known[name] and (not unknown or name < unknown) then
       unknown = name
     end
@@ -209,18 +211,19 @@ end
 ---@return string[]
 local function read_entry(line, of)
   check_fields(line, of.kind)
-  local key, items = bytes(line, "key", of.codecs.key), {}
+  local key = bytes(line, "key", of.codecs.key)
   if #key > KEY_MAX then
     wrong("a key may have at most %d bytes", KEY_MAX)
   end
   local is_initial = switch(line, "initial")
+  local mark = is_initial and pack("initial", key) or nil
+  local set
   if not (is_initial and switch(line, "removed")) then
-    local ttl = of.kind == "map" and option(line, "ttl") or nil
-    items[1] = pack("set", key, bytes(line, "value", of.codecs.fields[key] or of.codecs.value), contents.ms(ttl))
+    local ttl = line.ttl ~= nil and option(line, "ttl") or nil
+    set = pack("set", key, bytes(line, "value", of.codecs.fields[key] or of.codecs.value), ttl and contents.ms(ttl))
   end
   of.last = nil -- this line creates the object
-  items[#items + 1] = is_initial and pack("initial", key) or nil
-  return items
+  return set and { set, mark } or { mark }
 end
 
 ---@param line table
@@ -291,20 +294,23 @@ end
 
 ---@private
 ---@param text string|false
+---@param is_plain boolean It begins with a brace.
 ---@return string[]
-function Reader:parse(text)
+function Reader:parse(text, is_plain)
   if not text then
     wrong("it is longer than any entry can be; a line must end in LF or CR LF")
-  elseif texts.first_invalid(text) then
+  elseif not core.is_text(text) then
     wrong("it is %s, or give bytes as base64", texts.NOT_UTF8)
   end
   ---@cast text string
-  text = texts.without_mark(text) -- Any line may be the first of a file that was appended.
-  local line, err = json_reader.decode(text)
+  if not is_plain then
+    text = texts.without_mark(text) -- Any line may be the first of a file that was appended.
+  end
+  local line, err = json_reader.decode(text, true)
   err = err or wide.problem(text)
   if err then
     wrong("%s", json_reader.ending_problem(text) or err.message)
-  elseif type(line) ~= "table" or not text:find("^%s*{") then
+  elseif not (is_plain or text:find("^%s*{")) then
     wrong("it is not a JSON object")
   end
   local of = self.of
@@ -341,11 +347,12 @@ end
 ---@return string? problem
 ---@return holt.ImportedObject? begun The object that this line begins.
 function Reader:take(text)
-  if texts.is_blank(text) then
+  local is_plain = text and text:byte() == BRACE
+  if not is_plain and texts.is_blank(text) then
     return {}
   end
   local before = self.of
-  local ok, result = pcall(self.parse, self, text)
+  local ok, result = pcall(self.parse, self, text, is_plain)
   if ok then
     return result, nil, self.of ~= before and self.of or nil
   elseif getmetatable(result) ~= Wrong then

@@ -5,7 +5,6 @@ local core = require("holt.core")
 local field = require("holt.cli.lib.transfer.entries.field")
 local queue_contents = require("holt.jobs.contents")
 local show = require("holt.util.show")
-local sorted_json = require("holt.cli.lib.sorted_json")
 
 local M = {}
 
@@ -57,7 +56,7 @@ function M.head(name, about)
   if settings and settings.dead and not utf8.len(settings.dead) then
     parts[#parts + 1], settings.dead = part("dead", settings.dead), nil
   end
-  parts[#parts + 1] = settings and '"settings":' .. assert(sorted_json.encode(settings))
+  parts[#parts + 1] = settings and '"settings":' .. assert(core.json_encode_sorted(settings))
   parts[#parts + 1] = about.declared and part("declared", about.declared)
   return line(parts)
 end
@@ -70,11 +69,14 @@ end
 function M.entries(about, bytes, is_removed)
   local list, codecs = {}, about.codecs
   contents.each_entry(bytes, is_removed, about.now, function(key, value, ttl, is_initial)
-    local parts = { field.write("key", codecs.key, key) }
-    parts[2] = value and field.write("value", codecs.fields[key] or codecs.value, value) or '"removed":true'
-    parts[#parts + 1] = ttl and part("ttl", ttl)
-    parts[#parts + 1] = is_initial and '"initial":true' or nil
-    list[#list + 1] = line(parts)
+    local content = value and field.write("value", codecs.fields[key] or codecs.value, value) or '"removed":true'
+    if ttl then
+      content = content .. "," .. part("ttl", ttl)
+    end
+    if is_initial then
+      content = content .. ',"initial":true'
+    end
+    list[#list + 1] = "{" .. field.write("key", codecs.key, key) .. "," .. content .. "}\n"
   end)
   return table.concat(list)
 end
@@ -94,7 +96,7 @@ function M.jobs(about, jobs)
         attempt[name] = attempt[name] and show.utf8(attempt[name])
       end
     end
-    parts[#parts + 1] = job.history and '"history":' .. assert(sorted_json.encode(job.history))
+    parts[#parts + 1] = job.history and '"history":' .. assert(core.json_encode_sorted(job.history))
     list[i] = line(parts)
   end
   return table.concat(list)
