@@ -48,7 +48,8 @@ end
 ---@return string
 local function cause_of_job(job)
   local queue = job.queue.name
-  if core.is_key_reusable(job.unique_key, job.from or queue, job.id) then
+  local origin = rawget(job, "from") or queue -- Reading an absent field of a job calls a metamethod.
+  if core.is_key_reusable(job.unique_key, origin, job.id) then
     return string.pack("<zzi8", job.unique_key, queue, job.number)
   end
   return job.unique_key

@@ -206,7 +206,8 @@ static uint64_t job_number(lua_State *L, const char *field) {
 /* Whether the value at 2 is a job, and not one of a cluster that was restored or replaced since. */
 static bool is_plain_job(lua_State *L) {
   if (!lua_getmetatable(L, 2) || !lua_rawequal(L, -1, lua_upvalueindex(JOB_CLASS))) return false;
-  bool is_void = lua_getfield(L, 2, "is_void") != LUA_TNIL;
+  lua_pushliteral(L, "is_void");
+  bool is_void = lua_rawget(L, 2) != LUA_TNIL;
   lua_pop(L, 1);
   return !is_void;
 }
