@@ -115,7 +115,7 @@ describe("a read of a client", function()
       local map, order, wanted, tasks = client:map("m", { request_timeout = PATIENCE }), {}, {}, {}
       assert(map:set("a", 1))
       is_behind = true
-      local first = holt.go(map.size, map) -- The member's C does not see the fake, but it lets no get overtake this read.
+      local first = holt.go(map.ttl_of, map, "a") -- The member's C does not see the fake, but it lets no get overtake this read.
       await_checks()
       for i = 1, 300 do
         wanted[#wanted + 1] = i > 2 and i or nil

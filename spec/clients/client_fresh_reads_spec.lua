@@ -15,6 +15,10 @@ local SCRIPT = [[
 local ROUNDS = {
   { "map:set('k', %d)", "map:get('k') == %d" },
   { "map:set('k', %d)", "map:get_all({ 'k' }).k == %d" },
+  { "map:set('k', %d)", "select(2, node:txn(function(t) return t:get_all(map, { 'k' }) end)).k == %d" },
+  { "map:set('k', %d)", "select(2, node:txn(function(t) return t:get(map, 'k') end)) == %d" },
+  { "map:set('k', %d)", "not map:update('k', function(value) rawset(_G, 'seen', value) end) and seen == %d" },
+  { "counter:set(%d)", "select(2, node:txn(function(t) return t:get(counter) end)) == %d and counter:set(0)" },
   { "map:set('k', %d)", "map:entry('k').value == %d" },
   { "map:set('k', %d)", "map:page({}).entries[1].value == %d" },
   { "map:set('k', %d)", "select(2, (map:pairs())()) == %d" },
@@ -95,6 +99,37 @@ describe("a client's read", function()
       end).failure)
     end)
   end
+
+  it("of 100 keys in a transaction takes one round trip, and the commit one more", function()
+    assert.is_nil(test.sim.run(options(3), function(s)
+      s:ready()
+      s:eval("c1", "keys = {} for i = 1, 100 do keys[i] = i assert(map:set(i, i)) end")
+      s:delay(0.1, "c1")
+      for body, trips in pairs {
+        ["assert(#t:get_all(map, keys) == 100)"] = 1,
+        ["t:set(map, 'count', #t:get_all(map, keys))"] = 2,
+        ["for key, value in pairs(t:get_all(map, keys)) do t:set(map, key, value + 1) end"] = 2,
+      } do
+        local took = s:eval("c1", ("local began = holt.now() assert(node:txn(function(t) %s end)) return holt.now() - began"):format(body))
+        assert.near(0.2 * trips, took, 0.05, body)
+      end
+    end).failure)
+  end)
+
+  it("in a transaction fails without a quorum, and a body that reads nothing is not sent", function()
+    assert.is_nil(test.sim.run(options(3), function(s)
+      local _, member = serve_by_follower(s)
+      s:eval("c1", "assert(node:txn(function(t) t:set(map, 'k', 1) end))")
+      s:cut(member)
+      s:heal(member, "c1")
+      for _, body in ipairs { "t:get_all(map, { 'k' })", "pcall(t.get, t, map, 'k')", "t:set(map, 'k', 2)", "t:abort('no')", "" } do
+        local call = ("local _, err = node:txn(function(t) %s end, { timeout = 0.2 }) return { err.code, err.outcome ~= nil }"):format(body)
+        assert.same({ "timeout", false }, s:eval("c1", call), body)
+      end
+      s:heal()
+      assert.equal(1, s:eval("c1", "map:get('k', { timeout = 30 })"))
+    end).failure)
+  end)
 
   it("fails without a quorum, and works again with one", function()
     assert.is_nil(test.sim.run(options(3), function(s)

@@ -53,7 +53,7 @@ describe("a client that reads by key", function()
       local _, name = assert(core.msgpack_decode(question))
       asked[#asked + 1] = name:match("^reads%.(.*)")
       local reply, err = client_ask(node, timeout, question, ...)
-      if on_reply and name == "reads.get" then
+      if on_reply and (name == "reads.get" or name == "reads.see") then
         reply = on_reply(reply) or reply
       end
       return reply, err
@@ -108,6 +108,9 @@ describe("a client that reads by key", function()
     assert(member:counter("counter"):add() and member:map("raw", { codec = "raw" }):set("a", "1"))
     assert.equal("wrong_kind", code_of(counter:get("a", { try = true })))
     assert.equal("wrong_kind", code_of(counter:get_all({ "a" }, { try = true })))
+    assert.equal("wrong_kind", code_of(counter:size({ try = true })))
+    assert.equal("wrong_kind", code_of(client:counter("m"):get({ try = true })))
+    assert.equal("wrong_kind", code_of(client:record("m"):get_all({ try = true })))
     assert.equal("option_conflict", code_of(raw:get("a", { try = true })))
     assert.equal("option_conflict", code_of(raw:get_all({ "a" }, { try = true })))
   end)
@@ -123,7 +126,7 @@ describe("a client that reads by key", function()
     assert.same({ "get", "all", "all" }, asked)
   end)
 
-  it("uses the general reads for more than 4,096 keys, and in a transaction", function()
+  it("uses the general reads for more than 4,096 keys, and after the first read of a transaction", function()
     local keys = {}
     for i = 1, 4096 do
       keys[i] = i
@@ -132,7 +135,50 @@ describe("a client that reads by key", function()
     keys[4097] = "a"
     assert.same({ [2] = "", a = 1 }, map:get_all(keys))
     assert.same({ true, 1, "" }, { client:txn(function(t) return t:get(map, "a"), t:get(map, 2) end) })
-    assert.same({ "get", "all", "all", "all", "all" }, asked)
+    assert.same({ "get", "all", "all", "see", "all" }, asked)
+    assert.same({ true, { [2] = "", a = 1 } }, { client:txn(function(t) return t:get_all(map, keys) end) })
+  end)
+
+  it("asks once for each t:get_all, and not again for a key that the transaction has read or written", function()
+    assert.same({ true, { a = 1 }, { a = 1, b = false }, { a = 1, c = 3 } }, { client:txn(function(t)
+      local first, second = t:get_all(map, { "a", "no" }), t:get_all(map, { "a", "b", "null2" })
+      assert(t:get(map, "no") == nil and t:entry(map, "a").revision > 0)
+      t:set(map, "c", 3)
+      return first, second, t:get_all(map, { "a", "c" })
+    end) })
+    assert.same({ "see", "all" }, asked)
+  end)
+
+  it("runs a transaction again if an entry of its lookup has changed before a later read", function()
+    for _, key in ipairs({ "a", "absent" }) do
+      local runs = 0
+      function on_reply()
+        assert(member:map("m"):set_all({ [key] = key, b = key }))
+      end
+      assert.same({ true, key, key }, { client:txn(function(t)
+        runs = runs + 1
+        return t:get_all(map, { key })[key], t:get(map, "b")
+      end) })
+      assert.equal(2, runs)
+    end
+  end)
+
+  it("asks by a lookup for an update, a counter, a size and the fields of a record", function()
+    local counter, record = client:counter("counter"), client:record("record", { codecs = { text = "raw" } })
+    assert.same({ 0, {}, 0 }, { counter:get(), record:get_all(), record:size() })
+    assert(counter:set(-7) and record:set_all({ text = "bytes", list = { 1 } }))
+    assert.same({ -7, { text = "bytes", list = { 1 } }, 2, 5 }, { counter:get(), record:get_all(), record:size(), map:size() })
+    assert.same({ true, 2 }, { map:update("a", function(value) return value + 1 end) })
+    assert.same({ "see", "see", "see", "see", "see", "see", "see", "see" }, asked)
+  end)
+
+  it("tries no lookup while a record is known to be too large for one", function()
+    local record, large = client:record("record"), ("x"):rep(20000)
+    for _, value in ipairs({ large, large, "small", "small" }) do
+      assert(record:set("field", value))
+      assert.same({ field = value }, record:get_all())
+    end
+    assert.same({ "see", "one", "one", "one", "see" }, asked)
   end)
 
   it("asks again if a move has brought its question to an older member", function()
@@ -141,7 +187,9 @@ describe("a client that reads by key", function()
     end
     assert.equal(1, map:get("a"))
     assert.same({ a = 1 }, map:get_all({ "a" }))
-    assert.same({ "get", "one", "get", "all" }, asked)
+    assert.equal(5, map:size())
+    assert.same({ true, { a = 1 } }, { client:txn(function(t) return t:get_all(map, { "a" }) end) })
+    assert.same({ "get", "one", "get", "all", "see", "one", "see", "all" }, asked)
   end)
 
   it("keeps each value with its key if the list changes meanwhile, and fails if the handle is closed meanwhile", function()
@@ -183,9 +231,12 @@ describe("a client that reads by key", function()
   end)
 
   it("gets a reply to each mutated question", function()
-    fuzz(core.lookup_of_keys(map[1], { false, "no", "a" }, {}), seeds.sample_of(10000, 500), function(question)
-      return core.lookup_is_answered(assert(client_ask(client, 30, question)))
-    end)
+    local samples = { core.lookup_of_keys(map[1], { false, "no", "a" }, {}), core.lookup_of_form(map[1], "items", { "\xa1a", "no" }) }
+    for _, sample in ipairs(samples) do
+      fuzz(sample, seeds.sample_of(10000, 500), function(question)
+        return core.lookup_is_answered(assert(client_ask(client, 30, question)))
+      end)
+    end
     assert.equal(1, map:get("a"))
   end)
 end)

@@ -243,7 +243,7 @@ describe("a client", function()
       local _ <close> = setmetatable({}, { __close = function() ask.call = call end })
       function ask.call(...)
         questions = questions + 1
-        if questions == 21 then
+        if questions == 20 then -- The first read is a lookup, which does not pass here.
           meanwhile()
         end
         return call(...)

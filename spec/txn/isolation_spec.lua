@@ -21,7 +21,7 @@ local SCRIPT = [[
 local READS = {
   ["map:get('a')"] = "t:get",
   ["map:get('a', { stale = true, try = true })"] = "t:get",
-  ["map:get_all { 'a' }"] = "t:get",
+  ["map:get_all { 'a' }"] = "t:get_all",
   ["map:entry('a')"] = "t:entry",
   ["map:size()"] = "t:size",
   ["map:is_empty()"] = "t:size",

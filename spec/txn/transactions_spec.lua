@@ -359,10 +359,15 @@ describe("a transaction", function()
 
   it("that is optimistic needs no barrier to write, and answers from no older state", function()
     local core, barriers = require("holt.core"), 0
-    local wait = core.cluster_wait
+    local wait, ask = core.cluster_wait, core.client_ask
     finally(function()
       core.cluster_wait = wait
+      core.client_ask = ask
     end)
+    function core.client_ask(at, timeout, question, has_barrier, ...)
+      barriers = barriers + (at == node and has_barrier and 1 or 0)
+      return ask(at, timeout, question, has_barrier, ...)
+    end
     function core.cluster_wait(at, what, ...)
       barriers = barriers + (at == node and what == "barrier" and 1 or 0)
       return wait(at, what, ...)

@@ -61,6 +61,70 @@ describe("a shared", function()
       assert.equal(3, runs)
     end)
 
+    describe("with get_all", function()
+      it("gives the stored values and its own writes, and omits absent keys", function()
+        assert(stock:set_all({ [2] = "two", no = false, fig = 1 }))
+        local keys = { "apple", "pear", "plum", "fig", "absent", "no", 2.0, "apple" }
+        assert.same({ true, { apple = 3, plum = 9, fig = 1, no = false, [2] = "two" }, { pear = 1 }, {} }, { node:txn(function(t)
+          t:set(stock, "apple", 3)
+          t:set(stock, "plum", 9)
+          t:discard(stock, "pear")
+          local before = t:get_all(stock, keys)
+          t:clear(stock)
+          t:set(stock, "pear", 1)
+          return before, t:get_all(stock, keys), t:get_all(stock, {})
+        end) })
+      end)
+
+      it("decodes each field of a record by its codec", function()
+        local record = node:record("r", { codecs = { text = "raw" } })
+        assert(record:set_all({ text = "bytes", list = { 1 } }))
+        local _, fields = assert(node:txn(function(t) return t:get_all(record, { "text", "list", "absent" }) end))
+        assert.same({ text = "bytes", list = { 1 } }, fields)
+      end)
+
+      for key, runs in pairs({ pear = 3, absent = 3, unread = 2, written = 2 }) do
+        it(("runs %d bodies for two transactions that both set the key '%s'"):format(runs, key), function()
+          local count = 0
+          local function transact()
+            return node:txn(function(t)
+              count = count + 1
+              t:set(stock, "written", 1)
+              t:get_all(stock, { "apple", "pear", "absent", "written" })
+              t:set(stock, key, count + 10)
+            end, { timeout = PATIENCE })
+          end
+          assert(holt.all({ transact, transact }))
+          assert.equal(runs, count)
+        end)
+      end
+
+      it("refuses what is no list of keys, and an object without keys", function()
+        for text, arguments in pairs({
+          ["expected a list of keys, got string"] = { stock, "apple" },
+          ["but got a table with the key apple"] = { stock, { apple = true } },
+          ["a key in the list is nil"] = { stock, { "apple", nil, "pear" } },
+          ["key 2 is not a number"] = { stock, { "apple", 0 / 0 } },
+          ["the key contains the float"] = { stock, { { "hall", 2.0 } } },
+          ["expected a map or record, got a queue"] = { jobs, { "apple" } },
+        }) do
+          local _, err = pcall(node.txn, node, function(t) t:get_all(table.unpack(arguments)) end)
+          assert.matches("txn_calls_spec.lua:%d+: t:get_all: .*" .. text, tostring(err))
+        end
+      end)
+
+      it("fails as t:get does for an object of another kind, a closed handle and a value that cannot be decoded", function()
+        local function refuse() error("refused") end
+        local other, closed = node:map("other"), node:map("closed")
+        local unreadable = node:map("unreadable", { codec = { tostring, refuse } })
+        assert(node:counter("other"):add() and unreadable:set("a", 1) and closed:close())
+        for code, map in pairs({ wrong_kind = other, closed = closed, codec = unreadable }) do
+          assert.equal(code, select(2, pcall(node.txn, node, function(t) t:get(map, "a") end)).code)
+          assert.equal(code, select(2, pcall(node.txn, node, function(t) t:get_all(map, { "a" }) end)).code)
+        end
+      end)
+    end)
+
     it("loses no increment of many that run at once", function()
       local tasks = {}
       for i = 1, 20 do

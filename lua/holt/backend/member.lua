@@ -16,6 +16,7 @@ local registry = require("holt.objects.registry")
 
 ---@class holt.Backend
 ---@field readers? table<string, function> They take the place of the readers of `core` with the same names.
+---@field prefetch_items? fun(box: holt.Box, keys: string[]): true|nil, holt.Error? In a client's transaction: ask for entries together.
 local M = {
   may_lead = true,
   reads_locally = true, -- false: a read is a round trip to a member
@@ -70,6 +71,12 @@ end
 ---@type fun(series: holt.Series, run: function, t: holt.TxnRun, body: function, is_optimistic?: boolean): any, holt.Error?
 function M.attempt(_, run, t, body, is_optimistic)
   return run(t, body, is_optimistic)
+end
+
+---`map:get` for a key that needs no check, and with no other options than `stale` and `try`.
+---@type fun(map: holt.Map, key: any, opts?: holt.ReadOptions): ...
+function M.get(map, key, opts)
+  return require("holt.objects.object.reading").read(map, "get", opts, core.object_get, map[1], key)
 end
 
 ---Run `f(map, keys)`, which gets these keys, on one state.

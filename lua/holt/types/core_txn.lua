@@ -8,6 +8,13 @@ local core = {}
 ---@return holt.Draft
 function core.draft_new() end
 
+---At a client: a lookup whose reply has this form. There is no question for too many keys, or for a member of 0.9.0.
+---@param box holt.Box
+---@param form "items"|"figures"|"page"
+---@param keys? string[] As bytes.
+---@return string|nil question
+function core.lookup_of_form(box, form, keys) end
+
 ---The entry point of a method of `t`.
 ---@param name "get"|"set"|"expect"|"discard"|"put"|"ack"|"progress"
 ---@param method function It gets the calls that need checks.

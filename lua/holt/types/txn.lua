@@ -13,6 +13,12 @@ local Txn = {}
 ---@return any value
 function Txn:get(object, key) end
 
+---The values of those keys or fields that are there, by key. It is `t:get` for each key, but a client reads them in one round trip.
+---@param object holt.Map|holt.Record
+---@param keys any[]
+---@return table values
+function Txn:get_all(object, keys) end
+
 ---Add to a counter. This never conflicts with other writers. An overflow fails with `too_large`.
 ---@param counter holt.Counter
 ---@param amount? integer Default 1.

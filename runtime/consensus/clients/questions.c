@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "consensus/clients/client_impl.h"
+#include "consensus/clients/lookup.h"
 
 /* What has ended is out of its list before it is freed; the analyser does not see that through the list's
  * ring. NOLINTBEGIN(clang-analyzer-unix.Malloc) */
@@ -68,6 +69,10 @@ static void on_barrier(void *arg, int code, struct holt_buf answer, uint64_t num
   question->needs_barrier = code != 0;
   holt_list_push(&question->client->unasked, &question->queue);
   holt_cluster_stir(question->client->end.cluster);
+}
+
+bool holt_client_may_ask_forms(const struct holt_client *c) {
+  return c->state == HOLT__SERVED && holt_link_speaks_0_10(c->channel.link);
 }
 
 void holt__questions_turn(struct holt_client *c) {

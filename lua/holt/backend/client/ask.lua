@@ -20,9 +20,11 @@ local wants_barrier = setmetatable({}, { __mode = "k" })
 ---@return boolean
 function M.take_barrier()
   local thread = coroutine.running()
-  local is_wanted = wants_barrier[thread] == true
+  if not wants_barrier[thread] then
+    return false
+  end
   wants_barrier[thread] = nil
-  return is_wanted
+  return true
 end
 
 ---Whether a barrier will precede the answer to this coroutine's next question.

@@ -34,10 +34,19 @@ return {
   await_state = function()
     return true
   end,
-  attempt = function(...)
-    local results, err = snapshots.attempt(...)
+  attempt = function(series, ...)
+    local results, err = snapshots.attempt(series, ...)
+    if results and series.needs_barrier then -- The body has asked no question.
+      local ok, problem = core.cluster_wait(series.node, "barrier", math.max(0, series.deadline - core.now()))
+      if not ok then
+        return nil, problem
+      end
+      series.needs_barrier = nil
+    end
     return results and results[1], err
   end,
+  get = reads.get,
+  prefetch_items = reads.prefetch_items,
   with_keys = reads.with_keys,
   get_all = reads.get_all,
   with_views = reads.with_views,

@@ -4,13 +4,19 @@
 local core = require("holt.core")
 local snapshots = require("holt.backend.client.snapshot")
 local object = require("holt.objects.object")
+local isolation = require("holt.objects.object.isolation")
+local reading = require("holt.objects.object.reading")
 local targets = require("holt.backend.client.target")
 local views = require("holt.backend.client.view")
 
 local M = {}
 
 local PAGE, PAGE_MAX = 32 << 10, 512 << 10 -- bytes of a loop's second page, and of later ones, which double while they come quickly
+local LOOKUP_PAGE = 16 << 10 -- A member declines a lookup for a record of more bytes.
+local COUNT = core.constants.place.count
+local NO_OPTIONS = {}
 
+local running = isolation.running
 local encode, decode, decoded = core.msgpack_encode, core.msgpack_decode, object.decoded
 
 ---@param target holt.Target
@@ -68,19 +74,32 @@ local function read_key(box, reader, key)
   return read(targets.of(box), reader, bytes)
 end
 
----Ask for entries with a lookup (runtime/consensus/clients/lookup.h), which is much cheaper than the general reads.
+---Ask with a lookup (runtime/consensus/clients/lookup.h), which is much cheaper than the general reads.
 ---@param target holt.Target
----@param is_one_key boolean
+---@param is_one_question boolean
 ---@param question? string
 ---@param err? holt.Error Why there is no question.
 ---@return string|nil reply Nil without an error: the caller uses the general reads.
 ---@return holt.Error? err
-local function look_up(target, is_one_key, question, err)
+local function look_up(target, is_one_question, question, err)
   if not question then
     return nil, err
   end
   views.tidy()
-  return snapshots.look_up(target, question, is_one_key)
+  return snapshots.look_up(target, question, is_one_question)
+end
+
+---The same for a reply of this form about the whole object. A snapshot read needs a stamp for that, which a lookup lacks.
+---@param box holt.Box
+---@param form "figures"|"page"
+---@return string|nil reply
+---@return holt.Error? err
+local function look_up_object(box, form)
+  local target = targets.of(box)
+  if snapshots.of(target.node) then
+    return nil
+  end
+  return look_up(target, true, core.lookup_of_form(box, form))
 end
 
 --- Values and figures -------------------------------------------------------------------------------------------------
@@ -91,7 +110,8 @@ end
 ---@return any value
 function M.object_item(box, key)
   local target = targets.of(box)
-  if not snapshots.of(target.node) then
+  local snapshot = snapshots.of(target.node)
+  if not snapshot then
     local reply, err = look_up(target, true, core.lookup_of_key(box, key))
     if reply then
       return core.lookup_item(box, reply)
@@ -99,7 +119,63 @@ function M.object_item(box, key)
       return nil, err
     end
   end
-  return item_of(box, read_key(box, "object_item", key))
+  local bytes, problem = core.object_encode(box, key, true)
+  if not bytes then
+    return nil, problem
+  end
+  local item = read_of(target, "object_item", bytes)
+  views.tidy()
+  if snapshot and not snapshot.at then
+    local ok, err = snapshots.prefetch_items(box, { bytes }, { item })
+    if not ok then
+      return nil, err
+    end
+  end
+  return item_of(box, results(snapshots.read(target, item)))
+end
+
+---@param box holt.Box
+---@param keys string[] As bytes.
+---@return true|nil ok
+---@return holt.Error? err
+function M.prefetch_items(box, keys)
+  local target, reads = targets.of(box), {}
+  for i, key in ipairs(keys) do
+    reads[i] = read_of(target, "object_item", key)
+  end
+  return snapshots.prefetch_items(box, keys, reads)
+end
+
+---The most common read goes straight to its lookup. It gives the results of `reading.read`, which takes every unusual case.
+---@param map holt.Map
+---@param key any
+---@param opts? holt.ReadOptions
+---@return any ...
+function M.get(map, key, opts)
+  local box = map[1]
+  local target = targets.of(box)
+  local is_unusual = running.body or target.copy or snapshots.of(target.node)
+  local question = not is_unusual and core.lookup_of_key(box, key)
+  if not question then
+    return reading.read(map, "get", opts, core.object_get, box, key)
+  end
+  opts = opts or NO_OPTIONS
+  views.tidy()
+  local reply, err = snapshots.look_up(target, question, true, not reading.is_stale(map, opts))
+  local revision, value
+  if reply then
+    revision, value = core.lookup_item(box, reply)
+  elseif not err then
+    revision, value = item_of(box, read_key(box, "object_item", key))
+  end
+  if revision then
+    return value
+  end
+  err = err or value
+  if err then
+    return reading.conclude(map, opts, nil, err)
+  end
+  return nil
 end
 
 ---@param box holt.Box
@@ -163,8 +239,39 @@ function M.object_past(box, since, prefix)
   return read(target, "object_past", since, target.has_prefixes and prefix or nil)
 end
 
-for _, reader in ipairs({ "object_size", "object_expired", "object_number", "object_ends", "object_marks", "object_old_keys",
-  "object_jobs" }) do
+---@param box holt.Box
+---@return any ...
+function M.object_size(box)
+  local target = targets.of(box)
+  if target.kind == "map" or target.kind == "record" then
+    local reply, err = look_up_object(box, "figures")
+    if reply then
+      local size, revision, side_count = string.unpack("<xi8i8i8", reply)
+      return size, revision, side_count
+    elseif err then
+      return nil, err
+    end
+  end
+  return read(target, "object_size")
+end
+
+---@param box holt.Box
+---@param place integer
+---@return any ...
+function M.object_number(box, place)
+  if place == COUNT then
+    local reply, err = look_up_object(box, "figures")
+    if reply then
+      local _, _, _, number = string.unpack("<xi8i8i8i8", reply)
+      return number
+    elseif err then
+      return nil, err
+    end
+  end
+  return read(targets.of(box), "object_number", place)
+end
+
+for _, reader in ipairs({ "object_expired", "object_ends", "object_marks", "object_old_keys", "object_jobs" }) do
   M[reader] = function(box, ...)
     return read(targets.of(box), reader, ...)
   end
@@ -239,6 +346,28 @@ function M.queue_view(node, name, state, filter)
   return open(targets.named(node, "queue", name), "queue_view", state, filter)
 end
 
+---As `open`, for a loop over all fields of a record. Most records fit into a lookup.
+---@param box holt.Box
+---@param is_raw boolean
+---@return holt.ClientView|nil view
+---@return any revision Or the error.
+---@return string? page
+local function open_record(box, is_raw)
+  local target = targets.of(box)
+  if not target.is_large then
+    local reply, err = look_up_object(box, "page")
+    if reply then
+      local revision, position = string.unpack("<xi8", reply)
+      return views.CLOSED, revision, reply:sub(position)
+    elseif err then
+      return nil, err
+    end
+  end
+  local view, revision, page = open(target, "object_pairs", is_raw, nil, nil, nil)
+  target.is_large = page ~= nil and #page >= LOOKUP_PAGE
+  return view, revision, page
+end
+
 ---@param box holt.Box
 ---@param is_raw? boolean|"ordered"
 ---@param prefix? string
@@ -247,7 +376,13 @@ end
 ---@return any ...
 function M.object_pairs(box, is_raw, prefix, after, limit)
   local target = targets.of(box)
-  local view, revision, page = open(target, "object_pairs", is_raw == true, target.has_prefixes and prefix or nil, after, limit)
+  local view, revision, page
+  local is_range = prefix or after or limit
+  if target.kind == "record" and not is_range then
+    view, revision, page = open_record(box, is_raw == true)
+  else
+    view, revision, page = open(target, "object_pairs", is_raw == true, target.has_prefixes and prefix or nil, after, limit)
+  end
   if not view or not page then
     return nil, revision
   end

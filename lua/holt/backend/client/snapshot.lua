@@ -3,7 +3,7 @@
 -- - A function runs in a *snapshot read*. It must not wait, but its reads do.
 -- - All reads so far hold at the snapshot's revision. When a read finds something newer, the member checks the stamps of the earlier ones.
 --   They hold: the snapshot moves to the member's revision. One does not: the read raises, and the function runs again.
--- - A read that was made already is not sent again.
+-- - A read that was made already is not sent again. If the first reads are of entries, they are a lookup.
 -- - The runs of one function are a *series*. A run begins with the reads of the run before, in one question, which nothing can overtake.
 -- @module holt.backend.client.snapshot
 local ask = require("holt.backend.client.ask")
@@ -11,11 +11,13 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local isolation = require("holt.objects.object.isolation")
+local lists = require("holt.util.lists")
 local targets = require("holt.backend.client.target")
 
 local M = {}
 
 local running = isolation.running
+local encode = core.msgpack_encode
 
 local FEW_STAMPS = 16 -- so many go with each question, which saves a round trip when the member needs them
 local READS_MAX, QUESTION_BYTES = 4096, 1 << 20
@@ -25,6 +27,7 @@ local OPENS_VIEW = { object_pairs = true, object_view = true, queue_view = true 
 ---@class holt.Series
 ---@field node holt.Node
 ---@field deadline? number Without one, each question has the time-out of its object.
+---@field needs_barrier? boolean The next question asks the member for a barrier.
 ---@field reads? string[] Of the last run.
 ---@field target? holt.Target Of one of them.
 
@@ -61,9 +64,13 @@ end
 local function take_timeout(target)
   local thread = coroutine.running()
   local limit = limits[thread]
-  limits[thread] = nil
-  local seconds = limit and limit.name == target.name and limit.seconds
-  return seconds or core.cap_timeout(target.timeout)
+  if limit then
+    limits[thread] = nil
+    if limit.name == target.name then
+      return limit.seconds
+    end
+  end
+  return core.cap_timeout(target.timeout)
 end
 
 ---@param node holt.Node
@@ -109,7 +116,9 @@ local function come_back(snapshot, has_returned, ...)
   local first, err = ...
   if not has_returned then
     error(first, 0)
-  elseif first == nil and errors.is_transient(err, "closed") then
+  elseif first ~= nil then
+    snapshot.series.needs_barrier = nil
+  elseif errors.is_transient(err, "closed") then
     fail(snapshot, err)
   end
   return ...
@@ -122,38 +131,63 @@ local function call(target, timeout, ...)
   return blamed(target, ask.call(target.node, timeout, ...))
 end
 
----ask.call about a target, also inside a snapshot read.
 ---@param target holt.Target
----@param name string
+---@param timeout number
+---@param question string
+---@return string|nil reply
+---@return holt.Error? err
+local function ask_lookup(target, timeout, question)
+  return blamed(target, core.client_ask(target.node, timeout, question, ask.take_barrier()))
+end
+
+---Suspend the snapshot read while `send(target, timeout, ...)` waits for its reply.
+---@param snapshot holt.SnapshotRead
+---@param target holt.Target
+---@param send function
 ---@return any ...
-function M.ask(target, name, ...)
-  local snapshot, timeout = snapshot_of(target.node), take_timeout(target)
-  if not snapshot then
-    return call(target, timeout, name, ...)
-  elseif snapshot.failure then
+local function await_reply(snapshot, target, send, ...)
+  local series, timeout = snapshot.series, take_timeout(target)
+  if snapshot.failure then
     error(snapshot.failure, 0)
+  elseif series.deadline then
+    timeout = math.max(0, series.deadline - core.now())
   end
-  local deadline = snapshot.series.deadline
   current = nil
   snapshot.body = running.body
   snapshot.txn = running.txn
   running.body = false
   running.txn = false
   core.forbid_waits(false)
-  return come_back(snapshot, pcall(call, target, deadline and math.max(0, deadline - core.now()) or timeout, name, ...))
+  if series.needs_barrier then
+    return come_back(snapshot, pcall(ask.read_fresh, nil, nil, send, target, timeout, ...))
+  end
+  return come_back(snapshot, pcall(send, target, timeout, ...))
+end
+
+---ask.call about a target, also inside a snapshot read.
+---@param target holt.Target
+---@param name string
+---@return any ...
+function M.ask(target, name, ...)
+  local snapshot = snapshot_of(target.node)
+  if snapshot then
+    return await_reply(snapshot, target, call, name, ...)
+  end
+  return call(target, take_timeout(target), name, ...)
 end
 
 ---Outside a snapshot read: ask a lookup, which sees one state by itself.
 ---@param target holt.Target
 ---@param question string
----@param is_one_key boolean Its read is one question also if the member declines, so both share one timeout.
+---@param is_one_question boolean Its read is one question also if the member declines, so both share one timeout.
+---@param is_fresh? boolean It asks for a barrier, also outside of `ask.read_fresh`.
 ---@return string|nil reply Nil without an error: the member has declined, and the caller uses the general reads.
 ---@return holt.Error? err
-function M.look_up(target, question, is_one_key)
-  local is_limited = is_one_key or limits[coroutine.running()] ~= nil
+function M.look_up(target, question, is_one_question, is_fresh)
+  local is_limited = is_one_question or limits[coroutine.running()] ~= nil
   local timeout = take_timeout(target)
   local deadline = core.now() + timeout
-  local reply, err = core.client_ask(target.node, timeout, question, ask.take_barrier())
+  local reply, err = core.client_ask(target.node, timeout, question, ask.take_barrier() or is_fresh)
   if not reply then
     return blamed(target, nil, err)
   elseif core.lookup_is_answered(reply) then
@@ -255,6 +289,53 @@ function M.prefetch(target, reads)
     first = first + count
   end
   return true
+end
+
+---Begin a snapshot read with a lookup's reply. Its items become what holt.backend.server.reads would have sent for `reads`.
+---@param snapshot holt.SnapshotRead
+---@param target holt.Target
+---@param keys string[]
+---@param reads string[]
+---@param reply string
+local function take_items(snapshot, target, keys, reads, reply)
+  local replies, stamps = {}, {}
+  local at, position = string.unpack("<xi8", reply)
+  for i, key in ipairs(keys) do
+    local revision, value, turn_flag, expiry_flag
+    revision, value, turn_flag, expiry_flag, position = string.unpack("<i8s4BB", reply, position)
+    if revision == 0 then
+      replies[reads[i]] = assert(encode(nil, nil, turn_flag ~= 0))
+    else
+      replies[reads[i]] = assert(encode(revision, value, turn_flag ~= 0, expiry_flag ~= 0))
+    end
+    stamps[i] = assert(encode(target.text, key, revision))
+  end
+  snapshot.at = at
+  snapshot.era = core.client_era(snapshot.node)
+  snapshot.replies = replies
+  snapshot.stamps = stamps
+end
+
+---As `prefetch`, for the reads of entries. It omits those that were made already.
+---@param box holt.Box
+---@param keys string[] As bytes.
+---@param reads string[] One for each key.
+---@return true|nil ok
+---@return holt.Error? err
+function M.prefetch_items(box, keys, reads)
+  local target = targets.of(box)
+  local snapshot = assert(snapshot_of(target.node))
+  local question = not snapshot.at and core.lookup_of_form(box, "items", keys) -- A lookup cannot check the stamps of earlier reads.
+  if question then
+    local reply, err = await_reply(snapshot, target, ask_lookup, question)
+    if not reply then
+      return nil, err
+    elseif core.lookup_is_answered(reply) then
+      take_items(snapshot, target, keys, reads, reply)
+      return true
+    end
+  end
+  return M.prefetch(target, lists.filter(reads, function(read) return not snapshot.replies[read] end))
 end
 
 ---@param target holt.Target

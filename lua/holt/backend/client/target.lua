@@ -17,6 +17,7 @@ local RAW = core.constants.codec.raw
 ---@field copy? holt.Copy It answers the reads.
 ---@field timeout number
 ---@field has_prefixes? boolean The member can tell which keys have a prefix.
+---@field is_large? boolean The last loop over the whole record was too long for a lookup.
 
 ---@type table<holt.Box, holt.Target>
 local of_boxes = setmetatable({}, { __mode = "k" })

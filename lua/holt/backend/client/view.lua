@@ -95,6 +95,9 @@ end
 
 View.__close = View.close
 
+---The view of each loop whose only page has come by a lookup.
+M.CLOSED = setmetatable({ is_closed = true }, View)
+
 local collected = {} ---@type holt.ClientView[]
 
 -- A finaliser may run while C is in the middle of a question, so the member is told later.

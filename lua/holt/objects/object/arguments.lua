@@ -49,32 +49,39 @@ function M.check_table(self, method, given, level)
   end
 end
 
----A list of keys is a list, none of them nil or NaN.
----@return holt.Error|nil outage See `table_keys.check`.
-function M.check_keys(self, method, keys)
+---Why this is no list of keys; nil if it is a list, and none of its keys is nil or NaN.
+---@param keys any
+---@return string|nil
+function M.keys_problem(keys)
   if type(keys) ~= "table" then
-    error(("%s:%s: expected a list of keys, got %s"):format(self.kind, method, type(keys)), 3)
+    return ("expected a list of keys, got %s"):format(type(keys))
   end
   local count, most = 0, 0
-  for place in pairs(keys) do
+  for place, key in pairs(keys) do
     if math.type(place) == "integer" and place > 0 then
       count = count + 1
       if place > most then
         most = place
       end
+      if key ~= key then
+        return ("key %d is not a number (NaN)"):format(place)
+      end
     elseif place ~= "n" then -- of table.pack
-      local text = "%s:%s: expected a list of keys, { 'a', 'b' }, but got a table with the key %s"
-      error(text:format(self.kind, method, tostring(place)), 3)
+      return ("expected a list of keys, { 'a', 'b' }, but got a table with the key %s"):format(tostring(place))
     end
   end
-  if count ~= most then
-    error(("%s:%s: a key in the list is nil"):format(self.kind, method), 3)
+  return count ~= most and "a key in the list is nil" or nil
+end
+
+---@return holt.Error|nil outage See `table_keys.check`.
+function M.check_keys(self, method, keys)
+  local problem = M.keys_problem(keys)
+  if problem then
+    error(("%s:%s: %s"):format(self.kind, method, problem), 3)
   end
-  for place = 1, count do
+  for place = 1, #keys do
     local key = keys[place]
-    if key ~= key then
-      error(("%s:%s: key %d is not a number (NaN)"):format(self.kind, method, place), 3)
-    elseif type(key) == "table" then
+    if type(key) == "table" then
       local outage = table_keys.check(self, self.kind .. ":" .. method, key)
       if outage then
         return outage

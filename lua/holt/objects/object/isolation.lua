@@ -17,8 +17,8 @@ local M = {}
 local running = { body = false, txn = false }
 M.running = running
 
-local ENTRY_READS = { get = "t:get", get_all = "t:get", entry = "t:entry", size = "t:size", is_empty = "t:size", page = "t:pairs",
-  pairs = "t:pairs", keys = "t:pairs", values = "t:pairs" }
+local ENTRY_READS = { get = "t:get", get_all = "t:get_all", entry = "t:entry", size = "t:size", is_empty = "t:size",
+  page = "t:pairs", pairs = "t:pairs", keys = "t:pairs", values = "t:pairs" }
 
 ---The refused methods of each kind of object, and the nearest method of `t`.
 ---@type table<string, table<string, string>>

@@ -125,6 +125,7 @@ function M.check_freshness(kind, method, opts)
   return opts
 end
 
+---Whether a read with these options may miss recent writes.
 ---@param self holt.Readable
 ---@param opts holt.ReadOptions
 ---@return boolean
@@ -136,6 +137,7 @@ local function is_stale(self, opts)
   end
   return opts.stale == true
 end
+M.is_stale = is_stale
 
 ---As `read_checked`, for a `read` that calls `M.prepare` itself.
 ---@param self holt.Readable

@@ -58,6 +58,9 @@ end
 ---@param handle table
 ---@return table<string, { revision: integer, bytes: string }>|false
 local function copy_of(t, place, handle)
+  if (t.series.overtaken or 0) < 2 then
+    return false
+  end
   t.copies = t.copies or {}
   if t.copies[place] == nil then
     local copy = must(core.object_size(handle[1])) <= COPY_SIZE * 2 ^ t.series.overtaken and {}
@@ -89,7 +92,7 @@ local function read(t, handle, method, key)
     return value, nil, place, bytes
   end
   local revision
-  local copy = (t.series.overtaken or 0) >= 2 and copy_of(t, place, handle)
+  local copy = t.series.overtaken and copy_of(t, place, handle)
   if not copy then
     revision, value = core.object_item(box, key)
   elseif copy[bytes] then
@@ -126,6 +129,51 @@ function Txn.get(t, handle, key)
     return counters.get(t, handle)
   end
   return (read(t, handle, "get", key))
+end
+
+---At a client: get the entries that the draft has not written, with one round trip.
+---@param t holt.TxnRun
+---@param place integer
+---@param handle table
+---@param keys any[]
+local function prefetch(t, place, handle, keys)
+  local unwritten = {}
+  for _, key in ipairs(keys) do
+    local bytes, is_written = t.draft:find(place, handle[1], key)
+    if not is_written then
+      unwritten[#unwritten + 1] = bytes
+    end
+  end
+  if unwritten[1] and not copy_of(t, place, handle) then
+    must(t.node.backend.prefetch_items(handle[1], unwritten))
+  end
+end
+
+---@param t holt.TxnRun
+function Txn.get_all(t, handle, given)
+  local _, place, first = enter(t, handle, "get_all", KEYED)
+  local problem = object.keys_problem(given)
+  if problem then
+    objects.misuse("get_all", "%s", problem)
+  end
+  local keys = {} -- At a client, another task may change the given list while the body waits.
+  for i, key in ipairs(given) do
+    keys[i] = key
+  end
+  for _, key in ipairs(keys) do
+    if type(key) == "table" then
+      enter_key(t, handle, "get_all", key)
+    end
+  end
+  if not t.node.backend.reads_locally then
+    prefetch(t, place, first, keys)
+  end
+  local found = {}
+  local methods = t --[[@as holt.Txn]] -- Its `get` begins in C.
+  for _, key in ipairs(keys) do
+    found[key] = methods:get(handle, key)
+  end
+  return found
 end
 
 ---@param t holt.TxnRun

@@ -10,7 +10,7 @@ local options = require("holt.util.options")
 local M = {}
 
 local OBJECTS_MAX = core.constants.limit.command_objects
-local READING = lists.set({ "get", "entry", "insert", "remove", "peek", "pop", "pairs", "size" })
+local READING = lists.set({ "get", "get_all", "entry", "insert", "remove", "peek", "pop", "pairs", "size" })
 
 ---The `t` of one run of a body. Optional fields are made when they are needed.
 ---@class holt.TxnRun

@@ -306,6 +306,12 @@ local STEPS = {
   ack = function(note, _, _, job) note("ack", job.number, job.fence) end,
 }
 
+function STEPS.get_all(note, values, _, _, keys)
+  for _, key in ipairs(keys) do
+    note("read", key, values[key])
+  end
+end
+
 -- These may shorten a lease, whether the transaction commits or not.
 function STEPS.nack(_, _, _, job)
   tell("job", names[job.queue], "released", core.now(), job.number, job.fence)

@@ -12,13 +12,18 @@ static void add_u32(luaL_Buffer *question, uint32_t number) {
   luaL_addsize(question, 4);
 }
 
-/* Returns false if the handle is closed, or its node is no client. */
-static bool begin_question(lua_State *L, const struct lua_object *object, luaL_Buffer *question) {
+/* Returns false if the handle is closed, its node is no client, or the member does not know the form. */
+static bool begin_question(lua_State *L, const struct lua_object *object, enum holt_lookup_form form,
+                           luaL_Buffer *question) {
   if (object->is_closed || holt__open_cluster(object->node, NULL) == NULL) return false;
-  if (holt_node_client(object->node->node) == NULL) return false;
+  const struct holt_client *client = holt_node_client(object->node->node);
+  bool has_form = form != HOLT_LOOKUP_VALUES;
+  if (client == NULL || (has_form && !holt_client_may_ask_forms(client))) return false;
   luaL_buffinit(L, question);
-  luaL_addlstring(question, HOLT_LOOKUP_PREFIX, HOLT_LOOKUP_PREFIX_BYTES);
+  luaL_addlstring(question, has_form ? HOLT_LOOKUP_FORM_PREFIX : HOLT_LOOKUP_PREFIX,
+                  HOLT_LOOKUP_PREFIX_BYTES);
   add_u32(question, 0);
+  if (has_form) luaL_addchar(question, (char)form);
   luaL_addchar(question, (char)object->kind);
   luaL_addchar(question, (char)strlen(object->name));
   luaL_addstring(question, object->name);
@@ -54,7 +59,7 @@ static int l_lookup_of_key(lua_State *L) {
   luaL_Buffer question;
   struct holt_err err;
   lua_settop(L, 2);
-  if (!begin_question(L, object, &question)) return 0;
+  if (!begin_question(L, object, HOLT_LOOKUP_VALUES, &question)) return 0;
   if (add_key(L, object, 2, &question, &err) != 0) return holt_lua_fail(L, &err);
   push_question(&question);
   return 1;
@@ -68,7 +73,7 @@ static int l_lookup_of_keys(lua_State *L) {
   luaL_Buffer question;
   struct holt_err err;
   lua_settop(L, KEY);
-  if (!begin_question(L, object, &question)) return 0;
+  if (!begin_question(L, object, HOLT_LOOKUP_VALUES, &question)) return 0;
   lua_Integer count = 0;
   while (lua_geti(L, KEYS, count + 1) != LUA_TNIL) {
     if (count == HOLT_LOOKUP_KEYS_MAX || luaL_bufflen(&question) >= HOLT_LOOKUP_QUESTION_BYTES) return 0;
@@ -78,6 +83,32 @@ static int l_lookup_of_keys(lua_State *L) {
   }
   if (count == 0) return 0;
   lua_pop(L, 1);
+  push_question(&question);
+  return 1;
+}
+
+/* lookup_of_form(box, form, keys as bytes | nil) -> question | nothing: use the general reads */
+static int l_lookup_of_form(lua_State *L) {
+  enum { FORM = 2, KEYS };
+  static const char *const FORMS[] = {[HOLT_LOOKUP_VALUES] = "values",
+                                      [HOLT_LOOKUP_ITEMS] = "items",
+                                      [HOLT_LOOKUP_FIGURES] = "figures",
+                                      [HOLT_LOOKUP_PAGE] = "page",
+                                      NULL};
+  const struct lua_object *object = holt__check_object(L, 1);
+  enum holt_lookup_form form = (enum holt_lookup_form)luaL_checkoption(L, FORM, NULL, FORMS);
+  lua_Integer count = lua_istable(L, KEYS) ? (lua_Integer)lua_rawlen(L, KEYS) : 0;
+  luaL_Buffer question;
+  if (count > HOLT_LOOKUP_KEYS_MAX || !begin_question(L, object, form, &question)) return 0;
+  for (lua_Integer i = 1; i <= count; i++) {
+    if (luaL_bufflen(&question) >= HOLT_LOOKUP_QUESTION_BYTES) return 0;
+    int type = lua_rawgeti(L, KEYS, i);
+    luaL_argcheck(L, type == LUA_TSTRING, KEYS, "internal error: a key is not encoded");
+    struct holt_buf key = holt__check_buf(L, -1);
+    lua_pop(L, 1); /* The list keeps the string. */
+    add_u32(&question, (uint32_t)key.len);
+    luaL_addlstring(&question, (const char *)key.data, key.len);
+  }
   push_question(&question);
   return 1;
 }
@@ -140,9 +171,12 @@ static int l_lookup_values(lua_State *L) {
 }
 
 void holt__binding_lookups(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"lookup_of_key", l_lookup_of_key},           {"lookup_of_keys", l_lookup_of_keys},
-      {"lookup_is_answered", l_lookup_is_answered}, {"lookup_item", l_lookup_item},
-      {"lookup_values", l_lookup_values},           {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"lookup_of_key", l_lookup_of_key},
+                                       {"lookup_of_keys", l_lookup_of_keys},
+                                       {"lookup_is_answered", l_lookup_is_answered},
+                                       {"lookup_item", l_lookup_item},
+                                       {"lookup_values", l_lookup_values},
+                                       {"lookup_of_form", l_lookup_of_form},
+                                       {NULL, NULL}};
   holt__object_functions(L, functions);
 }
