@@ -79,7 +79,7 @@ end)
 
 describe("a subscribed node that was away", function()
   for _, absent in ipairs { "n3", "c2" } do
-    sim(absent .. " fires resync itself, since the publisher has stopped before its return", SHAPE, function(s)
+    sim("fires resync itself, since the publisher has stopped before the return of " .. absent, SHAPE, function(s)
       at(s, { absent }, LISTEN .. " node.events:off('quorum_regained') node.events:off('peer_connected')")
       s:cut(absent)
       s:eval("n1", "node:emitter('news'):notify('sold')")
