@@ -22,8 +22,10 @@ again(_ENV, "queue/queue_options")
 again(_ENV, "lock/fences")
 again(_ENV, "queue/job_limits")
 again(_ENV, "queue/tenants")
-again(_ENV, "emitter/subscribers")
+again(_ENV, "emitter/subscribers", {
+  ["cost a sender no task"] = "beside its queue, a client keeps each batch that its member holds, and a task for it",
+})
 again(_ENV, "emitter/emitters", {
   ["a member that is gone"] = "only a member can leave",
-  ["lose no event of a burst"] = "it takes too long: each of its 2,000 calls of publish is a question to the member",
+  ["lose no event of a burst"] = "it takes too long: each of its 2,000 calls of publish is a call of the member",
 })

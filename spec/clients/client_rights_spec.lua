@@ -115,6 +115,21 @@ describe("a client with rules", function()
     end
   end)
 
+  it("publishes by its own certificate, and not by its member's", function()
+    keys("init")
+    local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
+    hub:eval([[heard = 0 assert(node:emitter("alarms"):subscribe("fire", function() heard = heard + 1 end))]])
+    for name, rules in pairs({ blind = { "read news", "call _holt.emitter.*" }, mute = { "read alarms" } }) do
+      local client = start(name, hub, "", keys("issue", name, "use shop", table.unpack(rules)))
+      for _, method in ipairs({ "publish", "notify" }) do
+        assert.same({ "denied", false }, { client:eval(([[local _, err, why = node:emitter("alarms"):%s("fire")
+          err = why and why.hub or err
+          return err.code, err.may_have_run]]):format(method)) })
+      end
+    end
+    assert.equal(0, hub:eval("heard"))
+  end)
+
   it("subscribes with a warning that names the rule, if it may not be called", function()
     keys("init")
     local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }

@@ -114,15 +114,13 @@ for _, publisher in ipairs { "n1", "c1" } do
 
     for what, earlier in pairs({
       ["a first notify"] = "news:notify('sold')",
-      ["a full outbox"] = "for _ = 1, 17 do news:notify('sold', nil, ('x'):rep(1000000)) end",
+      ["a full outbox"] = "for _ = 1, 17 do news:notify('sold', nil, ('x'):rep(1000000)) end holt.sleep(0.5)", -- A client uploads them.
     }) do
       sim("does not wait longer behind " .. what, SHAPE, function(s)
         at(s, { "n3" }, "subscribe()")
         s:stop("n3")
         s:eval(publisher, "news = node:emitter('news') " .. earlier)
-        local expected = unsent("n3")
-        expected.may_have_run = publisher == "c1" and what == "a first notify" -- With room, a client hands the call to its member.
-        assert_publish(s, publisher, "publish(nil, ('x'):rep(1000000))", expected, 2.5, 3)
+        assert_publish(s, publisher, "publish(nil, ('x'):rep(1000000))", unsent("n3"), 2.5, 3)
       end)
     end
 
@@ -142,9 +140,12 @@ for _, publisher in ipairs { "n1", "c1" } do
       at(s, { publisher }, [[
         local large = ("x"):rep(1000000)
         for _ = 1, 16 do holt.go(publish, 4, large) end
-        node:serve("sell", function() return publish(nil, large) end)]])
-      local refused = s:eval("n3", "assert(node:call('sell', nil, { timeout = 0.5 }))")
-      assert.same({ handled = {}, silent = { "n2" }, code = "buffer_full", may_have_run = false }, refused)
+        node:serve("sell", function()
+          local _, err, why = node:emitter("news"):publish("sold", nil, large)
+          err = why and why.n2 or err -- A client has one queue for all nodes, so its whole call fails.
+          return { err.code, err.may_have_run }
+        end)]])
+      assert.same({ "buffer_full", false }, s:eval("n3", "assert(node:call('sell', nil, { timeout = 0.5 }))"))
     end)
 
     sim("stops waiting for a client when its session ends", SHAPE, function(s)

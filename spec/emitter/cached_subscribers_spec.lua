@@ -1,4 +1,4 @@
--- A member caches the digest of an event's subscribers. They can also change without a write that this member applies.
+-- A member caches the subscribers of its clients' events. They can also change without a write that this member applies.
 local scenarios = require("spec.helper.scenarios")
 
 local SCRIPT = [[
@@ -11,7 +11,7 @@ local SCRIPT = [[
   end
 ]]
 
-describe("a client that knows the subscribers of an event", function()
+describe("a client that has published an event", function()
   it("reaches a new one that its member has only from a snapshot", function()
     scenarios.passes(SCRIPT, { nodes = 3, clients = 2, seeds = 1 }, function(s)
       s:ready()

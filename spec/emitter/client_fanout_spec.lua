@@ -9,17 +9,8 @@ describe("a client that sends to many nodes", function()
     news = node:emitter("news")
     heard = {}
     function hear(number) table.insert(heard, number) end
-    function count_calls(module, name, f) -- How often `f` makes holt call this function.
-      local original = module[name]
-      local count = 0
-      module[name] = function(...)
-        count = count + 1
-        return original(...)
-      end
-      f()
-      module[name] = original
-      return count
-    end
+    lost = {}
+    function note_losses() news:on("dropped", function(event, name) table.insert(lost, event .. " " .. name) end) end
   ]]
 
   local function simulate(f)
@@ -44,23 +35,35 @@ describe("a client that sends to many nodes", function()
     end)
   end)
 
-  it("fetches the subscribers again only when they have changed", function()
+  it("uploads as much for many subscribers as for one", function()
     simulate(function(s)
-      local code = [[count_calls(require("holt.emitter.send_queue"), "of", function()
-        news:notify("sport", 2)
-        news:publish("sport", 3)
-      end)]]
-      s:eval("n1", "assert(news:subscribe('weather', hear))")
-      assert.equal(0, s:eval("c1", code))
-      s:eval("c2", "assert(news:unsubscribe('sport'))")
-      s:eval("n1", "assert(news:subscribe('sport', hear))")
-      assert.equal(SUBSCRIBERS, s:eval("c1", code))
-      assert.same({ 2, 3 }, s:eval("n1", "heard"))
-      assert.same({ "n1" }, (s:eval("c1", "news:publish('weather', 4)")))
+      s:eval("c2", "assert(news:subscribe('chess', hear))")
+      local function upload(method, event)
+        local before = s:bytes("c1", "n1")
+        s:eval("c1", "local method, event = ... for n = 1, 10 do assert(news[method](news, event, n)) node:flush() end", method, event)
+        return (s:bytes("c1", "n1") - before) / 10
+      end
+      for _, method in ipairs({ "notify", "publish" }) do
+        local for_one, for_all = upload(method, "chess"), upload(method, "sport")
+        assert.is_true(for_all < 1000 and for_all < for_one + 50, for_all .. " bytes, and for one " .. for_one)
+      end
     end)
   end)
 
-  it("measures the room at each node once for a burst, and waits once for all that are silent", function()
+  it("gives each node its events of a mixed burst in order, and reports only its events for a silent node", function()
+    simulate(function(s)
+      s:eval("c2", "assert(news:subscribe('chess', hear))")
+      s:eval("c3", "assert(news:subscribe('chess', hear) and news:unsubscribe('sport'))")
+      s:eval("c1", "note_losses() assert(news:notify('chess', 2))")
+      s:pause("c3")
+      s:eval("c1", "for n = 3, 6 do assert(news:notify(n % 2 == 0 and 'chess' or 'sport', n)) end")
+      s:run(6)
+      assert.same({ { 1, 2, 3, 4, 5, 6 }, { 1, 3, 5 } }, { s:eval("c2", "heard"), s:eval("c4", "heard") })
+      assert.same({ "chess c3", "chess c3" }, s:eval("c1", "lost"))
+    end)
+  end)
+
+  it("waits once for all that are silent", function()
     simulate(function(s)
       for i = 3, SUBSCRIBERS + 1 do
         s:pause("c" .. i)
@@ -68,9 +71,31 @@ describe("a client that sends to many nodes", function()
       s:eval("c1", "news:notify('sport', 2) holt.go(function() is_written = node:map('runs'):set('last', 2) end) return")
       s:run(0.45)
       assert.is_true(s:eval("c1", "is_written"))
-      assert.equal(SUBSCRIBERS, s:eval("c1", [[count_calls(getmetatable(select(2, next(node._send_queues))), "room", function()
-        for number = 3, 50 do news:notify("sport", number) end
-      end)]]))
+    end)
+  end)
+
+  it("stalls no other client by a flood, not even at the same subscriber", function()
+    simulate(function(s)
+      s:throttle(2000000, "n1", "c2")
+      s:eval("c2", "assert(news:subscribe('flood', function() end))")
+      s:eval("c1", "holt.go(function() for _ = 1, 400 do assert(news:notify('flood', ('x'):rep(100000))) end end) return")
+      s:run(1)
+      local handled, seconds = s:eval("c3", "local began = holt.now() return #news:publish('sport', 2), holt.now() - began")
+      assert.equal(SUBSCRIBERS, handled)
+      assert.is_true(seconds < 3, seconds) -- The client's whole queue would take 8 s on that link.
+      assert.equal(0, s:eval("c1", "news:stats().dropped"))
+    end)
+  end)
+
+  it("is the only node whose events its member sends", function()
+    simulate(function(s)
+      local send = "require('holt.core').node_call_patiently(node, '_holt.emitter.send', 5, ...).code"
+      local request = { kind = "notify", name = "news", agreement = "", events = { "sport", "\2" }, timeout = 4 }
+      request.member = tonumber(s:eval("n1", "node.boot"), 16)
+      assert.equal("denied", s:eval("n1", send, request))
+      request.events = 7
+      assert.equal("invalid", s:eval("c1", send, request))
+      assert.same({ 1 }, s:eval("c2", "heard"))
     end)
   end)
 
@@ -79,6 +104,37 @@ describe("a client that sends to many nodes", function()
       s:pause("c2")
       s:eval("c1", "news:notify('sport', 2)")
       s:wait_output("c1", "was not confirmed; .*may still arrive, also out of order")
+    end)
+  end)
+end)
+
+describe("a client at 64 kbit/s", function()
+  it("gets the answers of 500 subscribers to its publish #slow", function()
+    local hub = test.write("hub.lua", 'node = require("holt").node { cluster = { members = 1 } } news = node:emitter "news"')
+    local crowd = test.write("crowd.lua", [[
+      local holt = require "holt"
+      node = holt.node {}
+      require("holt.node").on_new = nil
+      function join(address)
+        clients = {}
+        for i = 1, 500 do
+          clients[i] = holt.node { name = "s" .. i, connect = address, cluster = { client = true } }
+          assert(clients[i]:emitter("news"):subscribe("sport", function() end))
+        end
+      end
+    ]])
+    test.sim("a narrow link", { script = hub, nodes = 1, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      s:add({ name = "crowd", script = crowd })
+      s:eval("crowd", "join(...)", s:eval("c1", "node:peers()[1].address"))
+      s:throttle(8000, "c1", "n1")
+      s:throttle(8000, "n1", "c1")
+      local handled, silent, seconds = s:eval("c1", [[
+        local began = require("holt").now()
+        local handled, silent = news:publish("sport", ("x"):rep(64))
+        return #handled, silent, require("holt").now() - began]])
+      assert.same({ 500, {} }, { handled, silent })
+      assert.is_true(seconds < 1, seconds)
     end)
   end)
 end)

@@ -85,6 +85,43 @@ describe("the events of an emitter keep their order", function()
     end
   end
 
+  it("through a rolling restart of the members under a client's notify, and none is lost or repeated", function()
+    simulate(function(s)
+      local buyers = { "b1", "b2", "b3" }
+      for i, name in ipairs(buyers) do
+        add_client(s, name, { "n" .. i })
+        s:eval(name, "subscribe()")
+      end
+      add_client(s, "seller", { "n1" })
+      s:delay(0.02, "n1", { "n2", "n3" })
+      s:eval("seller", "send(600, 0.01)")
+      for _, member in ipairs({ "n1", "n2", "n3" }) do
+        s:run(0.5)
+        s:stop(member)
+        s:restart(member)
+        s:ready()
+      end
+      s:run(10)
+      for _, name in ipairs(buyers) do
+        assert_in_order(s, name, 600, 0)
+      end
+      assert.equal(0, s:eval("seller", "dropped"))
+    end)
+  end)
+
+  it("and a subscriber that may have missed some with the seller's member is named, and gets resync", function()
+    simulate(function(s)
+      add_client(s, "seller", { "n1" })
+      s:eval("n2", "subscribe() lots:on('resync', function() has_resync = true end) return")
+      s:eval("seller", "assert(node:barrier() and lots:notify('price', 1)) lots:on('dropped', function(_, name) to = name end) return")
+      s:delay(0.3, "seller", "n1")
+      s:eval("seller", "assert(lots:notify('price', 2))")
+      s:crash("n1")
+      s:run(8)
+      assert.same({ "n2", true }, { s:eval("seller", "to"), s:eval("n2", "has_resync") })
+    end)
+  end)
+
   it("when a link breaks and returns", function()
     simulate(function(s)
       s:delay(0.02, "n1", "n2")

@@ -9,8 +9,8 @@ describe("subscribed nodes that have fallen silent", function()
     news = node:emitter("news")
     runs = node:map("runs")
     function seconds_for_write()
-      assert(news:notify("sport"))
       local began = holt.now()
+      assert(news:notify("sport"))
       assert(runs:set("last", 1))
       return holt.now() - began
     end

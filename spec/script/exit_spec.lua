@@ -206,7 +206,7 @@ describe("the events of a client's notify", function()
       local member = holt.node { transport = "memory", listen = "news", cluster = { members = 1 } }
       local client = holt.node { transport = "memory", connect = "news", cluster = { client = true } }
       assert(member:emitter("news"):subscribe("sport", print))
-      for n = 1, 5 do assert(client:emitter("news"):notify("sport", n)) end
+      for n = 0, 5 do assert(client:emitter("news"):notify("sport", n)) end -- The first waits for its reply.
       xpcall(error, function() os.exit(3) end)]])
     assert.equal(3, (program:wait()))
     assert.matches("5 events of emitter:notify have not been acknowledged", program:output("stderr"))

@@ -7,7 +7,7 @@
 -- - In the last second of a drain, every `publish` gives up on the nodes that have been absent for a second.
 -- - This node has stood still: that time does not count.
 --
--- One task for each node does all checks, so a `publish` whose replies come in time needs no timer of its own.
+-- One task for each member does all checks, so a `publish` whose replies come in time needs no timer of its own.
 -- @module holt.emitter.absence
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -55,22 +55,18 @@ function M.not_sent(name)
   return errors.new("timeout", ("'%s' is absent; the event was not sent"):format(name), { node = name, may_have_run = false })
 end
 
----At a member: the state of the route to each subscribed node.
 ---@param node holt.Node
----@param ids integer[]
+---@param subject string
 ---@param awaits_stopping boolean A stopping node counts as heard while it works on an event.
----@return holt.RouteState[]
-function M.routes_to(node, ids, awaits_stopping)
-  return lists.map(ids, function(id)
-    local subject = send_queue.SUBJECT:format(id)
-    local state = core.node_route_state(node, subject)
-    if state == "none" and awaits_stopping and core.node_expects_reply(node, subject) then
-      return "heard"
-    elseif state == "none" or state == "silent" then
-      return "lost"
-    end
-    return state
-  end)
+---@return holt.RouteState
+local function route_to(node, subject, awaits_stopping)
+  local state = core.node_route_state(node, subject)
+  if state == "none" and awaits_stopping and core.node_expects_reply(node, subject) then
+    return "heard"
+  elseif state == "none" or state == "silent" then
+    return "lost"
+  end
+  return state
 end
 
 --- Suspects ------------------------------------------------------------------------------------------------------------
@@ -132,19 +128,14 @@ local function has_improved(before, now)
   return before == "unknown" and now == "heard"
 end
 
--- Refresh the routes of suspects. A client asks its member, and drops the suspicions if no answer comes.
 ---@param suspects holt.Suspect[]
----@param timeout number
+---@param awaits_stopping? boolean As for `route_to`. It holds anyway while this node drains.
 ---@return holt.Suspect[] remaining
-function Detector:update_routes(suspects, timeout)
-  if not suspects[1] then
-    return suspects
-  end
-  local ids = lists.map(suspects, function(suspect) return suspect.queue.id end)
-  local routes = self.node.backend.subscriber_routes(self.node, ids, drain.is_draining(self.node), timeout)
-  for i, suspect in ipairs(suspects) do
-    if routes and not has_improved(suspect.route, routes[i]) then
-      suspect.route = routes[i]
+function Detector:update_routes(suspects, awaits_stopping)
+  for _, suspect in ipairs(suspects) do
+    local route = route_to(self.node, suspect.queue.subject, awaits_stopping or drain.is_draining(self.node))
+    if not has_improved(suspect.route, route) then
+      suspect.route = route
     else
       self:forget(suspect)
     end
@@ -203,19 +194,19 @@ end
 
 -- End the calls of `publish` that have waited long enough for these nodes.
 ---@param suspects holt.Suspect[]
-function Detector:give_up(suspects)
-  local is_last_moment = core.now() >= drain.work_deadline_of(self.node) - LAST_MOMENT
+---@param hurried? string Only the calls for this client end ("" for none), but already after an absence of LAST_MOMENT.
+function Detector:give_up(suspects, hurried)
   local absences = {}
   for _, suspect in ipairs(suspects) do
     local absence = absence_of(suspect)
-    if is_last_moment and absence >= LAST_MOMENT then
+    if hurried and absence >= LAST_MOMENT then
       absence = math.huge
     end
     absences[suspect.queue.subject] = absence
-    suspect.queue:refuse_unsent(absence, M.not_sent)
+    suspect.queue:refuse_unsent(absence, M.not_sent, hurried)
   end
   if suspects[1] then
-    core.node_expire_calls(self.node, absences)
+    core.node_expire_calls(self.node, absences, hurried)
   end
 end
 
@@ -237,7 +228,7 @@ function Detector:check()
       table.insert(overdue, suspect)
     end
   end
-  self:give_up(self:update_routes(overdue, ROLL_TIMEOUT))
+  self:give_up(self:update_routes(overdue))
   local pool = self.node._send_pool
   local has_events = pool ~= nil and pool.bytes > 0
   return has_events or suspects[1] ~= nil
@@ -267,12 +258,11 @@ function Detector:add_limit(seconds)
   self.absence_min = math.min(self.absence_min, seconds)
 end
 
----A `publish` is about to send: watch its replies. A client may wait here.
+---A `publish` is about to send: watch its replies.
 ---@param receivers holt.Receiver[] Other nodes.
 ---@param absence_max number
----@param timeout number
 ---@return table<holt.SendQueue, true>|nil absent The nodes to skip, if there are any.
-function Detector:find_absent(receivers, absence_max, timeout)
+function Detector:find_absent(receivers, absence_max)
   self:start_checks()
   self:forgive_own_delay()
   local overdue = {}
@@ -284,26 +274,31 @@ function Detector:find_absent(receivers, absence_max, timeout)
     end
   end
   local absent
-  for _, suspect in ipairs(self:update_routes(overdue, timeout)) do
+  for _, suspect in ipairs(self:update_routes(overdue)) do
     if absence_of(suspect) >= absence_max then
       absent = absent or {}
       absent[suspect.queue] = true
     end
   end
-  self:start_checks() -- They may have ended during the wait.
   return absent
 end
 
 --- The end of the node -------------------------------------------------------------------------------------------------
 
--- The checks begin early enough to know the absent nodes when the last moment comes.
+---The drain of this node ("") or of a client is about to end.
+---@param client string
+function Detector:hurry(client)
+  self:start_checks()
+  self:give_up(self:update_routes(self:select_suspects(), true), client)
+end
+
 function Detector:check_during_drain()
-  local lead = 2 * LAST_MOMENT + 3 * POLL
-  core.sleep(math.max(0, drain.work_deadline_of(self.node) - lead - core.now()))
-  self:add_limit(LAST_MOMENT)
   while self.node:is_open() do
-    self:start_checks()
-    core.sleep(POLL)
+    local time_left = drain.work_deadline_of(self.node) - LAST_MOMENT - core.now()
+    if time_left <= 0 then
+      self.node.backend.hurry_publishes(self.node)
+    end
+    core.sleep(math.max(POLL, time_left))
   end
 end
 

@@ -43,8 +43,10 @@ local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 ---@field _skips_absent boolean It is false only if `with_time_limit` has got `seconds`: `publish` then waits so long for absent nodes too.
 ---@field _absence_max number `publish` gives up on a node that has been absent for so many seconds.
 ---@field _time_limit number|false `publish` returns after so many seconds, even while a subscriber of this node runs.
+---@field _client? string holt.emitter.server.fanout has a table with some fields of a handle, which sends for the client of this name.
+---@field _context? string The trace context of that client's `publish`.
 ---@field _detector holt.AbsenceDetector
----@field index { revision?: integer, receivers: table<string, holt.Receivers>, latest?: holt.Receivers } See `subscriptions.receivers`.
+---@field index { revision?: integer, receivers: table<string, holt.Receivers> } See `subscriptions.receivers`.
 ---@field bytes_max integer An event's name and values fit into a frame up to this size.
 ---@field tasks table<any, holt.Task> Those of a client's backend; they end with the handle.
 ---@field events table

@@ -14,10 +14,10 @@ function M.subscriptions(shared, only)
   return require("holt.emitter.namesakes").list(shared[1], only)
 end
 
----The state of the route to each subscribed node with one of these ids; nil if a client's member has not answered.
----@type fun(node: holt.Node, ids: integer[], awaits_stopping: boolean, timeout: number): holt.RouteState[]|nil
-function M.subscriber_routes(node, ids, awaits_stopping)
-  return require("holt.emitter.absence").routes_to(node, ids, awaits_stopping)
+---The node's drain is about to end: each `publish` gives up on the nodes that have been absent for a second.
+---@param node holt.Node
+function M.hurry_publishes(node)
+  require("holt.emitter.absence").of(node):hurry("")
 end
 
 ---@class holt.EmitterSender
@@ -34,13 +34,6 @@ end
 ---@type fun(node: holt.Node, timeout: number): boolean
 function M.await_notifications()
   return true
-end
-
----This node's subscriptions to these events are gone: wait until the clients of its member do not count on them.
----@param shared holt.SharedEmitter
----@param events string[]
-function M.unsubscribed(shared, events)
-  require("holt.emitter.server.subscriber_leases").await_recall(shared.node, shared.name, events)
 end
 
 ---The write of a subscription under `id` has ended.

@@ -164,9 +164,6 @@ end
 ---@param queue { id: integer, subject: string }
 function M.note(emitter, queue)
   local node, name = emitter.node, emitter.name
-  if node.cluster_settings.is_client then
-    return
-  end
   node._resync_debts = node._resync_debts or {}
   local debts = node._resync_debts[name]
   if not debts then

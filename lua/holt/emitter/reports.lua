@@ -6,6 +6,7 @@
 -- @module holt.emitter.reports
 local core = require("holt.core")
 local drain = require("holt.script.drain")
+local errors = require("holt.errors")
 local log_limit = require("holt.script.log_limit")
 local scope = require("holt.script.scope")
 local wait_queue = require("holt.util.wait_queue")
@@ -16,7 +17,7 @@ local SILENCE_MAX = 1 -- seconds
 local WARNING_PERIOD = 1 -- seconds for which dropped events are gathered for one warning
 
 ---@class holt.PendingEvents: holt.ResourceGroup
----@field count integer Events in flight, counted for each subscriber.
+---@field count integer Events in flight, which a member counts for each subscriber.
 ---@field dropped? integer Events that the node's emitters have dropped so far.
 ---@field progress? holt.WaitQueue While the node closes, it is woken at each answer.
 
@@ -47,7 +48,6 @@ local PENDING = scope.kind({ name = "subscriber", close = flush })
 ---@param count integer
 ---@return holt.PendingEvents
 function M.begin(node, count)
-  -- The node keeps its group: a client's events go on into their send queues while its close waits for that group.
   local group = node.pending_events or scope.group(scope.process, PENDING, node) --[[@as holt.PendingEvents]]
   node.pending_events = group
   group.count = (group.count or 0) + count
@@ -98,6 +98,20 @@ function M.drop(emitter, event, name, err)
     emitter.untold = 0
     emitter._may_still_arrive = false
   end)
+end
+
+---An event of `notify` was not sent to a node, and the caller gets the error too.
+---@type fun(emitter: holt.SharedEmitter, event: string, name: string, err: holt.Error): holt.Error
+function M.leave_out(emitter, event, name, err)
+  err.node, err.message = name, ("emitter:notify: '%s' to %s: %s"):format(event, name, err.message)
+  M.drop(emitter, event, name, err)
+  return err
+end
+
+---The error of an event that a node has refused in its reply to a batch.
+---@type fun(name: string, cause: holt.Error): holt.Error
+function M.refusal(name, cause)
+  return errors.new("remote_error", cause.message, { node = name, remote = core.mark_err(cause), may_have_run = false })
 end
 
 return M

@@ -1,4 +1,4 @@
---- `publish` and `notify`: an encoded event goes to each node that subscribes to it.
+--- `publish` and `notify` at a member: an encoded event goes to each node that subscribes to it.
 -- @module holt.emitter.sending
 local absence = require("holt.emitter.absence")
 local batches = require("holt.emitter.send_queue.batches")
@@ -24,61 +24,42 @@ local note_publish, callers = core.note_publish, branches.callers
 
 local TICK = 0.001 -- seconds; timers are no finer than this
 
----@param self holt.SharedEmitter
----@param err holt.Error
----@return holt.Error
-local function leave_out(self, event, name, err)
-  err.node, err.message = name, ("emitter:notify: '%s' to %s: %s"):format(event, name, err.message)
-  reports.drop(self, event, name, err)
-  return err
+---Call the subscribers of this node. A restarted member has none for the subscriptions of its former process.
+---@type fun(self: holt.SharedEmitter, event: string, bytes: string): boolean|nil, holt.Error?
+function M.notify_own(self, event, bytes)
+  local is_heard, err = self.inbox:notify(event, bytes, self.timeout)
+  if is_heard then
+    self.sent = self.sent + 1
+  end
+  return is_heard, err and reports.leave_out(self, event, self.node.name, err)
 end
 
----Notify these nodes. It waits for room at all of them at once, for the handle's time-out in all.
----@param self holt.SharedEmitter
----@param receivers holt.Receivers
----@param event string
----@param bytes string
----@return boolean|nil has_receivers
----@return holt.Error? err Of the last node that was left out.
-function M.notify_all(self, receivers, event, bytes)
-  local count, lost = #receivers, nil
-  local own = receivers.own
-  local full = batches.add(self, receivers.others, event, bytes)
+---It waits for room at all nodes at once, for the handle's timeout in all. The error is that of the last node that was left out.
+---@type fun(self: holt.SharedEmitter, event: string, bytes: string): boolean|nil, holt.Error?
+function M.notify(self, event, bytes)
+  local receivers, lost = receivers_of(self, event)
+  if not receivers then
+    return nil, lost
+  end
+  local others = receivers.others
+  local full = batches.add(self, others, event, bytes)
   local wait <close> = full and room.queue(full, requests.single(self, event, bytes, trace.is_on and trace.current()))
-  if own then
-    local is_heard, err = self.inbox:notify(event, bytes, self.timeout)
-    if is_heard then
-      self.sent = self.sent + 1
-    else
-      count = count - 1 -- A restarted member still has the subscriptions of its former process.
-    end
-    lost = err and leave_out(self, event, own.name, err)
+  local is_heard
+  if receivers.own then
+    is_heard, lost = M.notify_own(self, event, bytes)
   end
   if wait then
-    wait:await(function(name, err)
-      lost = leave_out(self, event, name, err)
+    wait:await(function(receiver, err)
+      lost = reports.leave_out(self, event, receiver.name, err)
     end)
   end
-  if #receivers.others > 2 then -- The limits of their send queues pace one or two other nodes.
-    progress.pace(self, receivers, #event + #bytes)
+  if #others > 2 then -- The limits of their send queues pace one or two other nodes.
+    progress.pace(self, others, #others, #event + #bytes)
   end
   if lost then
     return nil, lost
   end
-  return count > 0
-end
-
----@param self holt.SharedEmitter
----@param event string
----@param bytes string
----@return boolean|nil has_receivers
----@return holt.Error? err
-function M.notify(self, event, bytes)
-  local receivers, err = receivers_of(self, event)
-  if not receivers then
-    return nil, err
-  end
-  return M.notify_all(self, receivers, event, bytes)
+  return is_heard or others[1] ~= nil
 end
 
 ---@param deadline number
@@ -103,9 +84,9 @@ local function skip(self, receivers, absent, on_reply)
       missed.note(self, receiver.send_queue)
     end
     if absent[receiver.send_queue] and present_names[receiver.name] then
-      on_reply(receiver.name, false)
+      on_reply(receiver, false)
     elseif absent[receiver.send_queue] then
-      on_reply(receiver.name, nil, absence.not_sent(receiver.name))
+      on_reply(receiver, nil, absence.not_sent(receiver.name))
     end
   end
   return lists.filter(receivers.others, is_present)
@@ -124,17 +105,24 @@ local function abandon(request, receivers, reply_counts)
     receiver_counts[name] = (receiver_counts[name] or 0) + 1
     if receiver_counts[name] > (reply_counts[name] or 0) then
       local text = "'%s' has not answered before the deadline of the request that publishes; it may have run, or may yet"
-      on_reply(name, nil, errors.new("timeout", text:format(name), { node = name, may_have_run = true }))
+      on_reply(receiver, nil, errors.new("timeout", text:format(name), { node = name, may_have_run = true }))
     end
   end
 end
 
 ---A node has not answered, or has answered with the encoded error of a subscriber.
----@alias holt.PublishFailure { name: string, is_heard: boolean|nil, err: any }
+---@alias holt.PublishFailure { id?: integer, name: string, is_heard: boolean|nil, err: any }
 
----@param failures holt.PublishFailure[]
----@return any ... The results of `emitter:publish` after the first.
-local function report(failures)
+---@param handled string[]
+---@param failures? holt.PublishFailure[]
+---@return any ... The results of `emitter:publish`.
+function M.results(handled, failures)
+  if handled[2] then
+    table.sort(handled)
+  end
+  if not failures then
+    return handled, {}, nil
+  end
   local silent, why, subscriber_errors = {}, nil, nil
   for _, failure in ipairs(failures) do
     if failure.is_heard then
@@ -148,9 +136,16 @@ local function report(failures)
   end
   table.sort(silent)
   if subscriber_errors then
-    return silent, why, subscriber_errors
+    return handled, silent, why, subscriber_errors
   end
-  return silent, why
+  return handled, silent, why
+end
+
+---Wait for the subscribers of this node.
+---@type fun(self: holt.SharedEmitter, event: string, bytes: string, is_nested?: boolean, deadline?: number): boolean|nil, any
+function M.publish_own(self, event, bytes, is_nested, deadline)
+  local publish = self.inbox.has_had_serial and require("holt.emitter.serial").publish_locally or self.inbox.publish
+  return publish(self.inbox, event, bytes, deadline and time_until(deadline), is_nested)
 end
 
 -- Wait for the replies of any number of nodes side by side.
@@ -160,13 +155,15 @@ end
 ---@param size integer
 ---@param absent? table<holt.SendQueue, true> These nodes are skipped.
 ---@param deadline? number That of the publisher's caller.
----@return any ... As `emitter:publish`.
+---@return string[] handled
+---@return holt.PublishFailure[]? failures
 local function publish_to_all(self, receivers, fields, size, absent, deadline)
   local handled = { nil, nil } -- Growing a table costs more than making it with room.
   local failures ---@type holt.PublishFailure[]|nil
   local left, answered = #receivers, core.gate()
   local reply_counts = deadline and {}
-  local function on_reply(name, is_heard, err)
+  local function on_reply(receiver, is_heard, err)
+    local name = receiver.name
     if reply_counts then
       reply_counts[name] = (reply_counts[name] or 0) + 1
     end
@@ -175,71 +172,52 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
     end
     if err then
       failures = failures or {}
-      table.insert(failures, { name = name, is_heard = is_heard, err = err })
+      table.insert(failures, { id = receiver.id, name = name, is_heard = is_heard, err = err })
     end
     left = left - 1
     if left == 0 then
       answered:open()
     end
   end
-  local context = trace.is_on and trace.current()
+  local context = self._context or (trace.is_on and trace.current())
   local request = { emitter = self, fields = fields, size = size, calls = 0, count = 0, context = context, on_reply = on_reply,
     absence_max = self._absence_max }
   local own = receivers.own
   local others = absent and skip(self, receivers, absent, on_reply) or receivers.others
-  local ready, full, is_idle = send_queue.partition(others, size)
-  if not is_idle then
-    for i = 1, #ready do
-      ready[i].send_queue:flush()
-    end
-  end
-  if ready[1] then
-    send_queue.send(ready, request, self.timeout)
-  end
-  local wait <close> = full and room.queue(full, request)
+  local wait <close> = room.send(others, request)
   if own then
-    local publish = self.inbox.has_had_serial and require("holt.emitter.serial").publish_locally or self.inbox.publish
-    on_reply(own.name, publish(self.inbox, fields[2], fields[3], deadline and time_until(deadline), fields[6]))
+    on_reply(own, M.publish_own(self, fields[2], fields[3], fields[6], deadline))
   end
   if wait then
-    wait:await(function(name, err) on_reply(name, nil, err) end, deadline)
+    wait:await(function(receiver, err) on_reply(receiver, nil, err) end, deadline)
   end
   if left > 0 and not answered:wait(deadline and time_until(deadline)) then
     abandon(request, receivers, assert(reply_counts))
   elseif absent and not others[1] then
     core.sleep(TICK) -- A loop that repeats the event must let this node learn that the others are back.
   end
-  table.sort(handled)
-  if failures then
-    return handled, report(failures)
-  end
-  return handled, {}, nil
+  return handled, failures
 end
 
+---Publish to these nodes.
 ---@param self holt.SharedEmitter
+---@param receivers holt.Receivers
 ---@param event string
 ---@param bytes string
----@return any ... As `emitter:publish`.
-function M.publish(self, event, bytes)
-  local skips_absent = self._skips_absent
-  local time_left = skips_absent and caller_time_left() or self._time_limit
-  local deadline
-  if time_left then
-    deadline = core.now() + time_left
-  end
-  local receivers, problem = receivers_of(self, event)
-  if not receivers then
-    return nil, problem
-  end
+---@param is_nested? boolean A subscriber publishes it.
+---@param deadline? number
+---@return string[] handled
+---@return holt.PublishFailure[]? failures
+function M.publish_to(self, receivers, event, bytes, is_nested, deadline)
   local fields, size, only = { self.name, event, bytes, true, true }, #event + #bytes + EVENT_COST, receivers[1]
-  if note_publish(callers) then
+  if is_nested then
     fields[6] = true
   end
   local absent
-  if skips_absent and not self._detector.is_quiet then
-    absent = self._detector:find_absent(receivers.others, self._absence_max, core.cap_timeout(self.timeout))
+  if self._skips_absent and not self._detector.is_quiet then
+    absent = self._detector:find_absent(receivers.others, self._absence_max)
   end
-  local queue = #receivers == 1 and only.send_queue
+  local queue = #receivers == 1 and not self._client and only.send_queue
   local is_own_only = receivers.own and #receivers == 1 and not self.inbox.has_had_serial
   local is_direct = is_own_only or (queue and queue:can_publish(size))
   if absent or deadline or not is_direct then
@@ -252,14 +230,27 @@ function M.publish(self, event, bytes)
   else
     is_heard, err = self.inbox:publish(event, bytes, nil, fields[6])
   end
-  local handled = is_heard and { only.name } or {}
   if is_heard then
     self.sent = self.sent + 1
   end
-  if err then
-    return handled, report({ { name = only.name, is_heard = is_heard, err = err } })
+  return is_heard and { only.name } or {}, err and { { name = only.name, is_heard = is_heard, err = err } }
+end
+
+---When a `publish` of the running task must return, if that is before its timeout.
+---@type fun(self: holt.SharedEmitter): number|nil
+function M.deadline_of(self)
+  local time_left = self._skips_absent and caller_time_left() or self._time_limit
+  return time_left and core.now() + time_left or nil
+end
+
+---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
+function M.publish(self, event, bytes)
+  local deadline = M.deadline_of(self)
+  local receivers, problem = receivers_of(self, event)
+  if not receivers then
+    return nil, problem
   end
-  return handled, {}, nil
+  return M.results(M.publish_to(self, receivers, event, bytes, note_publish(callers), deadline))
 end
 
 return M

@@ -547,7 +547,6 @@ local function withdraw(self, events, on_end, write)
     if done ~= nil then
       remove(leaving)
       on_end()
-      self.node.backend.unsubscribed(self, events)
       return true
     end
     mute(false)

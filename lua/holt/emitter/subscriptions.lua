@@ -17,12 +17,11 @@ local M = {}
 local object_size = core.object_size
 
 local EVENTS = { "added", "updated", "removed", "resync" }
-local DIGEST_MIN = 4 -- A list of fewer subscribers is hardly longer than its digest.
 local UNNAMED = "^" .. ("%x"):rep(16) .. "$" -- A node whose name is not known is shown by its id.
 
 ---With `one_per`, the list has only the first subscription of each event or node.
 ---@alias holt.SubscriptionFilter
----| { event?: string, node?: string, id?: integer, one_per?: "event"|"node", has_meta?: boolean, is_ordered?: boolean, unless?: string }
+---| { event?: string, node?: string, id?: integer, one_per?: "event"|"node", has_meta?: boolean, is_ordered?: boolean }
 
 ---@class holt.Subscriptions
 local Subscriptions = { __name = "holt.subscriptions" }
@@ -65,18 +64,13 @@ end
 ---@field [integer] holt.Receiver
 ---@field others holt.Receivers The list without this node.
 ---@field own? holt.Receiver This node.
----@field self_id? integer The id of this node when the list was made. A client has another in each session.
----@field source? any[] The list as the member sent it.
----@field digest? string A member does not send this list again to a client that names its digest.
 
----The nodes that subscribe to an event. A member keeps each list until the emitter changes. A client asks each time.
----@param shared holt.SharedEmitter
+---At a member: the nodes that subscribe to an event. It keeps each list until the emitter changes.
+---@param shared holt.SharedEmitter|table With `is_for_clients`, this node is a receiver like any other.
 ---@param event string
----@param known? holt.Receivers An earlier result, which is returned if it is still right. The default is the latest with a digest.
----@param fetch? function It takes the place of the backend's `subscriptions`.
 ---@return holt.Receivers|nil
 ---@return holt.Error? err
-function M.receivers(shared, event, known, fetch)
+function M.receivers(shared, event)
   local index, size, revision = shared.index, object_size(shared[1], true)
   if not size or revision ~= index.revision then
     index.revision, index.receivers = size and revision, {}
@@ -85,18 +79,12 @@ function M.receivers(shared, event, known, fetch)
   if kept[event] then
     return kept[event]
   end
-  known = known or index.latest
-  local list, err = (fetch or shared.node.backend.subscriptions)(shared, { event = event, unless = known and known.digest })
-  local self_id = core.cluster_self(shared.node)
+  local list, err = core.emitter_list(shared[1], event)
   if not list then
     return nil, err
-  elseif list == "unchanged" then ---@cast known -nil
-    if known.self_id == self_id then
-      return known
-    end
-    list = known.source
   end
-  local receivers = { self_id = self_id, others = nil } ---@type any
+  local self_id = not shared.is_for_clients and core.cluster_self(shared.node)
+  local receivers = { others = nil } ---@type any
   for i = 1, #list, 4 do
     local id = list[i + 1]
     local receiver = { id = id, name = list[i + 2] or name_of(shared.node, id), send_queue = nil }
@@ -111,10 +99,6 @@ function M.receivers(shared, event, known, fetch)
   receivers.others.others = receivers.others
   if size and receivers[1] then
     kept[event] = receivers
-  elseif #receivers >= DIGEST_MIN then
-    receivers.source = list
-    receivers.digest = core.sha256_hex(assert(core.msgpack_encode(list)))
-    index.latest = receivers
   end
   return receivers
 end

@@ -41,7 +41,7 @@ local urls = require("holt.link.urls")
 local wait_queue = require("holt.util.wait_queue")
 local watchdog = require("holt.node.watchdog")
 
-require("holt.node.layers") -- It registers with the cluster.
+local layers = require("holt.node.layers") -- It registers with the cluster.
 
 local M = {}
 
@@ -333,6 +333,7 @@ function M.new(given)
   core.node_use_codec(node, MSGPACK, "_holt.owners.>")
   core.node_use_codec(node, MSGPACK, "_holt.inspect.*") -- whatever codec the script has
   admin.start(node, list_of(settings.admin))
+  layers.created(node)
   for _, rule in ipairs(plan.subjects) do
     core.node_use_codec(node, rule[2], rule[1])
   end

@@ -132,6 +132,18 @@ function M.attach(node)
   end
 end
 
+local NO_RUN = -1 -- The service belongs to no run of the script, so a stop neither waits for it nor cancels it before the node closes.
+
+---The runtime has made the node. A member sends the emitters' events of its clients, even if its script opens no emitter.
+---@param node holt.Node
+function M.created(node)
+  if node.cluster_settings.has_cluster and not node.cluster_settings.is_client then
+    assert(core.node_serve(node, "_holt.emitter.send", function(request)
+      return require("holt.emitter.server.fanout")(node, request)
+    end, nil, true, NO_RUN))
+  end
+end
+
 ---The node has joined its cluster.
 ---@param node holt.Node
 function M.joined(node)

@@ -792,7 +792,7 @@ local SharedEmitter = {}
 
 ---What an emitter tells about itself.
 ---@alias holt.SharedEmitterEvent
----| "dropped" # (event, name, err) `notify` could not send this event to that node.
+---| "dropped" # (event, name, err) `notify` could not send this event to that node. The name is "*" if a client could not learn it.
 ---| "resync" # () This node may have missed events: it has not confirmed one, or is back after an outage. It can come twice.
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.

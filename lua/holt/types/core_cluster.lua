@@ -165,10 +165,31 @@ function core.client_notify(node, bytes) end
 ---@param is_pinned boolean
 function core.client_pin(node, is_pinned) end
 
----Whether a member serves this client, and has not said that it closes.
+---The member that serves this client, unless it has said that it closes.
 ---@param node holt.Node
----@return boolean
-function core.client_has_member(node) end
+---@return integer|nil boot
+---@return boolean? is_current It is newer than 0.9.0.
+function core.client_member(node) end
+
+---@return integer|nil boot That of the running task's caller, if it is a client of this node.
+function core.request_client() end
+
+---As `client_may_read`, for the permission `call`.
+---@param node holt.Node
+---@param connection integer
+---@param subject string
+---@param is_quiet? boolean
+---@return true|nil ok
+---@return holt.Error? err
+function core.client_may_call(node, connection, subject, is_quiet) end
+
+---Whether the client of `request_client` may use the cluster, and read this object.
+---@param node holt.Node
+---@param boot integer
+---@param name string
+---@return true|nil ok
+---@return holt.Error? err
+function core.caller_may_read(node, boot, name) end
 
 ---@param node holt.Node
 ---@return integer number That of its next write.

@@ -306,9 +306,10 @@ function core.node_call_patiently(node, subject, timeout, request, absence_max) 
 ---@param context string|false|nil Of its trace.
 ---@param payload userdata|table Or the request itself.
 ---@param absence_max? number See node_expire_calls.
+---@param client? string The calls are made for this client, under its name.
 ---@return true|nil ok
 ---@return holt.Error? err
-function core.node_post(node, subjects, timeout, callback, context, payload, absence_max) end
+function core.node_post(node, subjects, timeout, callback, context, payload, absence_max, client) end
 
 ---A request in MessagePack, which posted calls share.
 ---@param node table
@@ -332,7 +333,8 @@ function core.node_stall_calls(node, subject) end
 ---End the calls of these subjects with `timeout`, if they have an `absence_max` that the absence has reached.
 ---@param node table
 ---@param absences table<string, number> By subject, the seconds for which its responder has been absent.
-function core.node_expire_calls(node, absences) end
+---@param client? string Only the calls for the client of this name end; with "", only those for no client.
+function core.node_expire_calls(node, absences, client) end
 
 ---By subject, the bytes of the requests that wait for their answers.
 ---@param node table

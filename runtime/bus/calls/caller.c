@@ -25,6 +25,9 @@
 #include "net/wire/direct.h"
 
 enum { RETRY_MS = 10 };
+enum {
+  CLOSING_MS = 700
+}; /* A client stays at a closing member for a second, and needs the outcome by then. */
 
 struct holt_call {
   struct holt_calls *calls;
@@ -39,6 +42,7 @@ struct holt_call {
   size_t tried_count;                  /* 0: it is not sent; else the last one tried has it … */
   bool is_indirect;                    /* … and is a relay that chooses the responder */
   bool is_patient, is_trial;
+  bool is_for_client; /* See holt_call_set_client. */
   bool is_unsent;     /* It counts in `unsent_calls` of its shared payload. */
   uint64_t turn;      /* of a patient call: it chooses among equally near responders */
   uint64_t order_key; /* of a patient call: the hash of its subject, for calls->last_sent */
@@ -65,6 +69,10 @@ static struct holt_call *call_at(const struct holt_list *place) {
 
 static bool is_for_annex(const struct holt_call *call) {
   return call->relayed != NULL && call->relayed->is_for_annex;
+}
+
+static bool is_for_others(const struct holt_call *call) {
+  return call->relayed != NULL || call->is_for_client;
 }
 
 static void set_node(struct holt_call *call, struct holt_buf name) {
@@ -186,9 +194,11 @@ static void fail_gone(struct holt_call *call) {
 }
 
 void holt_call_abandon(struct holt_call *call) {
-  HOLT_ASSERT(call->relayed != NULL);
+  HOLT_ASSERT(is_for_others(call));
   if (call->tried_count > 0)
     lose(call);
+  else if (call->is_for_client)
+    holt_call_fail(call, HOLT_ECLOSED, false, "the member closes");
   else
     pass_back(call, closing_reply(call->calls->overlay), "");
 }
@@ -242,8 +252,8 @@ static int check_room(const struct holt_edge *edge, const struct holt_wire_call 
 static bool may_run_here(const struct holt_call *call) {
   const struct holt_calls *calls = call->calls;
   if (call->tried_count > 0 || !holt_calls_serves(calls, call->wire.subject)) return false;
-  if (call->relayed == NULL) return true;
-  if (is_for_annex(call) || calls->overlay->phase >= HOLT_PHASE_WITHDRAWN) return false;
+  if (!is_for_others(call)) return true;
+  if (is_for_annex(call) || !holt__serves_others(calls, call->wire.subject)) return false;
   return !call->is_patient || holt__has_place_for(calls, call->wire.subject);
 }
 
@@ -409,7 +419,8 @@ static bool try_next(struct holt_call *call, const struct holt_wire_reply *refus
   call->wire.left_ms = (uint32_t)(call->deadline_ms > now ? call->deadline_ms - now : 0);
   if (may_run_here(call)) {
     note_try(call, &(struct holt_call_way){.boot = calls->overlay->boot, .name = calls->overlay->name});
-    holt__serve(calls, NULL, 0, &call->wire, call->relayed == NULL);
+    uint64_t client = call->relayed != NULL ? call->relayed->origin : 0;
+    holt__serve(calls, NULL, 0, &call->wire, !is_for_others(call), client);
     return true;
   }
   const struct holt_call *last = call->is_patient ? holt_map_get(&calls->last_sent, call->order_key) : NULL;
@@ -459,7 +470,7 @@ static void enqueue(struct holt_call *call) {
   bool is_refused = call->tried_count > 0;
   call->tried_count = 0;
   call->node[0] = '\0';
-  if (holt_overlay_is_closed(calls->overlay) && call->relayed != NULL) {
+  if (holt_overlay_is_closed(calls->overlay) && is_for_others(call)) {
     holt_call_abandon(call);
     return;
   }
@@ -555,6 +566,12 @@ void holt_call_set_context(struct holt_call *call, struct holt_buf context) {
   }
   call->context = holt_realloc(NULL, context.len);
   call->wire.context.data = memcpy(call->context, context.data, context.len);
+}
+
+void holt_call_set_client(struct holt_call *call, const char *name) {
+  HOLT_ASSERT(call->is_patient);
+  call->is_for_client = true;
+  call->wire.name = holt_buf_text(name);
 }
 
 struct holt_call *holt_calls_relay(struct holt_calls *calls, struct holt_relayed *relayed,
@@ -693,10 +710,13 @@ void holt_calls_close(struct holt_calls *calls) {
   while (holt_map_next(&calls->open, &cursor, &ids[count], &value)) count++;
   for (size_t i = 0; i < count; i++) {
     struct holt_call *call = holt_map_get(&calls->open, ids[i]);
-    if (call != NULL && call->relayed == NULL)
+    if (call == NULL) continue;
+    if (!is_for_others(call))
       holt_call_fail(call, HOLT_ECLOSED, call->tried_count > 0, "this node was closed");
-    else if (call != NULL && call->tried_count == 0)
+    else if (call->tried_count == 0)
       holt_call_abandon(call);
+    else if (call->is_for_client && call->deadline_ms > holt_env_now_ms(calls->env) + CLOSING_MS)
+      holt_timer_start(&call->timer, CLOSING_MS);
   }
   free(ids);
 }

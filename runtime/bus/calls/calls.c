@@ -58,7 +58,7 @@ static bool on_request(struct holt_calls *calls, struct holt_edge *from,
     return false;
   }
   wire.hops += wire.hops < UINT8_MAX;
-  if (!is_relayed) return holt__serve(calls, from, message->number, &wire, false);
+  if (!is_relayed) return holt__serve(calls, from, message->number, &wire, false, 0);
   calls->gateway.on_request(calls->gateway_arg, from, &wire);
   return false;
 }

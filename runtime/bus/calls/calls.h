@@ -20,6 +20,7 @@ struct holt_request {
   const char *subject;
   const char *origin; /* name of the calling node */
   uint64_t boot;      /* of the calling node */
+  uint64_t client;    /* The boot of the caller if that is a client of this node; else 0. */
   struct holt_buf payload;
   struct holt_buf context; /* of its trace as it came, unchecked, or empty */
   uint8_t codec;
@@ -87,6 +88,9 @@ size_t holt_call_size(const struct holt_call *call);
 /* Give a call that was made on this turn a trace context (copied), once. It is left out if the request does
  * not fit into a frame with it. */
 void holt_call_set_context(struct holt_call *call, struct holt_buf context);
+/* A patient call that was made on this turn is made for a client, and has its name (borrowed until the call
+ * ends). When this node closes, such a call still gets a moment for its reply if it was sent. */
+void holt_call_set_client(struct holt_call *call, const char *name);
 /* Give up; `cb` does not run. The handler may run all the same. */
 void holt_call_cancel(struct holt_call *call);
 
@@ -192,8 +196,8 @@ struct holt_calls *holt_calls_new(struct holt_overlay *overlay);
 void holt_calls_hear(struct holt_calls *calls, struct holt_edge *from,
                      const struct holt_link_message *message);
 void holt_calls_room(struct holt_calls *calls);
-/* After holt_overlay_close: own calls end with HOLT_ECLOSED, on this turn. Relayed calls that were sent go
- * on, and requests that were handed out are still to be answered. */
+/* After holt_overlay_close: own calls end with HOLT_ECLOSED, on this turn. Calls for others that were sent
+ * go on, and requests that were handed out are still to be answered. */
 void holt_calls_close(struct holt_calls *calls);
 /* Whether callers elsewhere wait for answers from here, or for an answer that looks for its way here. */
 bool holt_calls_owes_answers(const struct holt_calls *calls);

@@ -80,13 +80,16 @@ void holt__give_back(struct holt_calls *calls, const struct holt_msg *msg, bool 
 
 /* --- serve.c ----------------------------------------------------------------------------------------- */
 
+/* Whether the phase of this node lets other nodes call the subject. A member that has withdrawn its services
+ * still sends the events of its clients. */
+bool holt__serves_others(const struct holt_calls *calls, struct holt_buf subject);
 /* Whether this node serves the subject, and its limit allows a further request of another node. */
 bool holt__has_place_for(const struct holt_calls *calls, struct holt_buf subject);
 /* Hand a request to its handler. `from` is NULL for a call of this node, else it brought the message
- * `number`. With `is_own` no other node waits for the answer. False: it is turned down, and the message is
- * not consumed. */
+ * `number`. With `is_own` no other node waits for the answer. For `client`, see struct holt_request.
+ * False: it is turned down, and the message is not consumed. */
 bool holt__serve(struct holt_calls *calls, struct holt_edge *from, uint64_t number,
-                 const struct holt_wire_call *wire, bool is_own);
+                 const struct holt_wire_call *wire, bool is_own, uint64_t client);
 void holt__serves_free(struct holt_calls *calls);
 
 /* --- caller.c ---------------------------------------------------------------------------------------- */

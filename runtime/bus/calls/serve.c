@@ -14,7 +14,7 @@
 struct holt_serve {
   struct holt_list node; /* in calls->serves */
   struct holt_trie_item item;
-  struct holt_offer *service; /* NULL for a direct subject */
+  struct holt_offer *service; /* NULL unless holt_is_offered */
   holt_serve_cb cb;
   void *arg;
   bool is_exempt;
@@ -49,6 +49,11 @@ bool holt_calls_expect_requests(const struct holt_calls *calls) {
   return !holt_list_is_empty(&calls->requests);
 }
 
+bool holt__serves_others(const struct holt_calls *calls, struct holt_buf subject) {
+  if (calls->overlay->phase == HOLT_PHASE_OPEN) return true;
+  return calls->overlay->phase == HOLT_PHASE_WITHDRAWN && holt_is_emitter_send_subject(subject);
+}
+
 bool holt__has_place_for(const struct holt_calls *calls, struct holt_buf subject) {
   const struct holt_serve *serve = find_serve(calls, subject);
   return serve != NULL && (serve->is_exempt || calls->limits.requests.used < calls->limits.requests.max);
@@ -62,7 +67,7 @@ struct holt_serve *holt_calls_serve(struct holt_calls *calls, const char *subjec
   serve->arg = arg;
   holt_list_push(&calls->serves, &serve->node);
   holt_trie_add(&calls->served, subject, len, &serve->item);
-  if (holt_direct_boot(holt_buf(subject, len)) == 0)
+  if (holt_is_offered(holt_buf(subject, len)))
     serve->service = holt_graph_serve(calls->overlay->graph, holt_buf(subject, len));
   return serve;
 }
@@ -148,9 +153,10 @@ static void refuse_full(struct holt_calls *calls, const struct holt_wire_call *w
 }
 
 bool holt__serve(struct holt_calls *calls, struct holt_edge *from, uint64_t number,
-                 const struct holt_wire_call *wire, bool is_own) {
+                 const struct holt_wire_call *wire, bool is_own, uint64_t client) {
   struct holt_serve *serve = find_serve(calls, wire->subject);
-  if (serve == NULL || calls->overlay->phase >= (is_own ? HOLT_PHASE_CLOSED : HOLT_PHASE_WITHDRAWN)) {
+  bool is_open = is_own ? !holt_overlay_is_closed(calls->overlay) : holt__serves_others(calls, wire->subject);
+  if (serve == NULL || !is_open) {
     holt__turn_down(calls, wire, (struct holt_wire_reply){.status = HOLT_REPLY_NO_RESPONDER}, "");
     return false;
   }
@@ -174,6 +180,7 @@ bool holt__serve(struct holt_calls *calls, struct holt_edge *from, uint64_t numb
   r->request = (struct holt_request){.subject = r->subject,
                                      .origin = r->origin,
                                      .boot = wire->origin,
+                                     .client = client,
                                      .payload = holt_buf(r->payload, wire->payload.len),
                                      .codec = wire->codec,
                                      .hops = wire->hops};

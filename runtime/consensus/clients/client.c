@@ -553,8 +553,8 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
   return 0;
 }
 
-bool holt_client_has_member(const struct holt_client *c) {
-  return c->state == HOLT__SERVED && !c->view.is_closing;
+struct holt_link *holt_client_member(const struct holt_client *c) {
+  return c->state == HOLT__SERVED && !c->view.is_closing ? c->channel.link : NULL;
 }
 
 void holt_client_pin(struct holt_client *c, bool is_pinned) {

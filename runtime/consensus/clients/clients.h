@@ -64,8 +64,9 @@ struct holt_item *holt_client_take_run(struct holt_client *client, uint64_t fenc
 /* Wait until the client has a session, so that the members know its name by holt_cluster_self. */
 void holt_client_await_session(struct holt_client *client, struct holt_cluster_request *request,
                                uint64_t timeout_ms);
-/* Whether a member serves the client, and has not said that it closes. */
-bool holt_client_has_member(const struct holt_client *client);
+/* The link (borrowed) of the member that serves the client; NULL without one, or if it has said that it
+ * closes. */
+struct holt_link *holt_client_member(const struct holt_client *client);
 /* The name of the cluster as a member has told it, or "". Returned: valid until the next message. */
 const char *holt_client_cluster_name(const struct holt_client *client);
 /* It rises when the cluster has gone back or was replaced: earlier revisions and fences mean nothing. */

@@ -359,7 +359,7 @@ static void choose(void *arg, const struct holt_attempt *attempt, struct holt_ca
   struct holt_buf subject = attempt->wire->subject;
   if (!uplink->takes_calls || attempt->tried_count > 0) return;
   if (!holt_link_may(uplink->edge->link, HOLT_MAY_SERVE, (const char *)subject.data, subject.len)) {
-    way->is_denied = holt_emitter_subject_id(subject) != 0;
+    way->is_denied = holt_emitter_subject_id(subject) != 0 || holt_is_emitter_send_subject(subject);
     return;
   }
   if (attempt->is_probe && holt_calls_serves(uplink->calls, subject)) return;

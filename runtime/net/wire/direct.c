@@ -25,3 +25,12 @@ uint64_t holt_emitter_subject_id(struct holt_buf subject) {
   if (subject.len != strlen(EMITTERS) + 16 || memcmp(subject.data, EMITTERS, strlen(EMITTERS)) != 0) return 0;
   return strtoull(memcpy(digits, subject.data + strlen(EMITTERS), 16), NULL, 16);
 }
+
+bool holt_is_emitter_send_subject(struct holt_buf subject) {
+  static const char SEND[] = "_holt.emitter.send";
+  return subject.len == strlen(SEND) && memcmp(subject.data, SEND, subject.len) == 0;
+}
+
+bool holt_is_offered(struct holt_buf subject) {
+  return holt_direct_boot(subject) == 0 && !holt_is_emitter_send_subject(subject);
+}

@@ -13,16 +13,13 @@ local M = {
   serves_when_opened = false, -- A client that only publishes needs no permission to serve.
   serves_former_ids = false, -- A client can briefly be subscribed under two ids (see `subscribed`). Serving both would duplicate events.
   emitter_sender = function()
-    return require("holt.emitter.client.rounds")
+    return require("holt.emitter.client.sending")
   end,
   await_notifications = function(node, timeout)
-    return not node.inboxes or require("holt.emitter.client.rounds").await_rounds(node, timeout)
+    return not node._batch_queue or require("holt.emitter.client.sending").await_notifications(node, timeout)
   end,
-  subscriber_routes = function(node, ids, awaits_stopping, timeout)
-    return (ask.call(node, timeout, "emitters.routes", ids, awaits_stopping))
-  end,
-  unsubscribed = function(shared, events)
-    ask.call(shared.node, 1, "emitters.await_recall", shared.name, events)
+  hurry_publishes = function(node)
+    return node._batch_queue and require("holt.emitter.client.sending").hurry(node)
   end,
 }
 

@@ -5,14 +5,13 @@
 -- A write waits for at most half of its timeout, so that a slow subscriber does not make it fail.
 -- @module holt.emitter.client.write_order
 local core = require("holt.core")
-local progress = require("holt.emitter.send_queue.progress")
 
 local M = {}
 
 ---@class holt.WriteHold
 ---@field package node holt.Node
 ---@field package first_write integer The number of the first write that it keeps back.
----@field package count integer Its owner, and the tasks that await answers. At 0 it has ended.
+---@field package has_ended? boolean
 ---@field package after? holt.WriteHold
 local Hold = {}
 Hold.__index = Hold
@@ -25,7 +24,7 @@ Hold.__index = Hold
 ---@param node holt.Node
 ---@return holt.WriteHold
 function M.hold(node)
-  local hold = setmetatable({ node = node, first_write = core.client_next_write(node), count = 1 }, Hold)
+  local hold = setmetatable({ node = node, first_write = core.client_next_write(node) }, Hold)
   if node._first_write_hold then
     node._last_write_hold.after = hold
   else
@@ -36,23 +35,21 @@ function M.hold(node)
   return hold
 end
 
----Its owner has sent the events, or their receivers have answered them.
+---End the hold. It may have ended already.
 function Hold:release()
   local node = self.node
-  self.count = self.count - 1
-  while node._first_write_hold and node._first_write_hold.count == 0 do
+  self.has_ended = true
+  while node._first_write_hold and node._first_write_hold.has_ended do
     node._first_write_hold = node._first_write_hold.after
   end
   core.client_hold_writes(node, node._first_write_hold and node._first_write_hold.first_write)
 end
 
-Hold.__close = Hold.release
-
--- Whether a subscriber of this client is running. Such a client must not wait for the subscribers of other clients, because those may be
--- waiting for its subscriber in the same way.
+---Whether a subscriber of this client is running. Such a client must not wait for the subscribers of other clients, because those may be
+---waiting for its subscriber in the same way.
 ---@param node holt.Node
 ---@return boolean
-local function has_busy_subscriber(node)
+function M.has_busy_subscriber(node)
   for inbox in pairs(node.subscribed_inboxes) do
     local _, call_count = core.inbox_room(inbox.box)
     if call_count > 0 then
@@ -60,19 +57,6 @@ local function has_busy_subscriber(node)
     end
   end
   return false
-end
-
----The hold lasts until the other nodes among these have answered the events that are in their send queues.
----@param receivers holt.Receivers
-function Hold:extend(receivers)
-  self.count = self.count + 1
-  core.go_lasting(function()
-    local _ <close> = self
-    progress.await_replies(receivers.others)
-    if progress.is_held(receivers.others) and not has_busy_subscriber(self.node) then
-      progress.await_held(receivers.others, core.now() + self.node.cluster_settings.request_timeout / 2)
-    end
-  end)
 end
 
 return M

@@ -11,8 +11,7 @@ local trace = require("holt.trace")
 
 local M = {}
 
-local BATCH_BYTES = 256 * 1024
-local EVENT_COST = requests.EVENT_COST
+local BATCH_BYTES, EVENT_COST = requests.BATCH_BYTES, requests.EVENT_COST
 
 ---@class holt.Batch
 ---@field package list? holt.Receiver[] The receivers of the latest event. An event with the same list takes the fast path.
@@ -41,14 +40,7 @@ function Batch:flush()
   for i = 1, #self.receivers do
     self.receivers[i].send_queue.batch = false
   end
-  if count == 1 then
-    send_all(self.receivers, requests.single(self.emitter, events[1], events[2], self.contexts and self.contexts[1]))
-  else
-    local fields = { self.emitter.name, false, false, false, events }
-    local request = { emitter = self.emitter, fields = fields, size = self.size, calls = 0, count = count }
-    request.context = self.contexts and require("holt.trace.bus").pack_contexts(self.contexts, count)
-    send_all(self.receivers, request)
-  end
+  send_all(self.receivers, requests.batch(self.emitter, events, self.contexts, self.size))
   reports.settle(self.pending, count * #self.receivers)
 end
 
@@ -113,7 +105,7 @@ local function place(emitter, receivers, event, bytes, size, context)
     end
   end
   local may_join = has_batch and not is_full
-  local is_worth_copies = count > 1 and size <= send_queue.CALL_COST
+  local is_worth_copies = count > 1 and size <= requests.CALL_COST
   if may_join and not is_shared and is_worth_copies then
     for i = 1, count do
       place(emitter, { receivers[i] }, event, bytes, size, context)

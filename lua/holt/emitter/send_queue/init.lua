@@ -4,7 +4,6 @@
 -- @module holt.emitter.send_queue
 local core = require("holt.core")
 local defer = require("holt.util.defer")
-local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local missed = require("holt.emitter.missed")
 local reports = require("holt.emitter.reports")
@@ -14,13 +13,13 @@ local wait_queue = require("holt.util.wait_queue")
 local node_call_patiently, node_post, now = core.node_call_patiently, core.node_post, core.now
 
 local BYTES_MAX = 16 * 1024 * 1024
-local CALL_COST <const> = 1536 -- A call takes this many bytes of memory beside its events.
+local CALL_COST = requests.CALL_COST
 local STALLED = 1 -- A node is silent after this many seconds of waiting without a reply.
 local OVERTAKEN = "events of notify have reached %s out of order, because the route to it changed or broke while they were in flight"
 local BARRED = "if that node is running but gets no events, check that its certificate allows 'serve _holt.emitter.*'; "
   .. "for a client, check its member's certificate too"
 
-local M = { CALL_COST = CALL_COST, EVENT_COST = requests.EVENT_COST, STALLED = STALLED, SUBJECT = "_holt.emitter.%016x" }
+local M = { EVENT_COST = requests.EVENT_COST, STALLED = STALLED, SUBJECT = "_holt.emitter.%016x" }
 M.FRAME_REST = 512 -- A frame has this many bytes beside the event and the names.
 M.ROLL_REQUEST = { "", "", "", true } -- Any node answers a `publish` for an emitter that it does not have.
 
@@ -92,7 +91,6 @@ function M.of(node, id)
     last_post = 0, -- This is the number of the latest answered call of `notify`.
     last_arrival = 0, -- This is the receiver's sequence number in the reply to that call. It detects reordering.
     batch = false, ---@type holt.Batch|false It has not been sent yet.
-    held = false, ---@type table<string, "held"|"slow">|false The emitters whose latest event waits for its turn there. See progress.lua.
   }
   node._send_queues[id] = setmetatable(queue, Queue)
   return queue
@@ -216,7 +214,7 @@ function Queue:admit()
       return
     end
     self.waiters:wake(waiter, true)
-    local timeout = request.on_reply and math.max(0, waiter.deadline - now()) or request.emitter.timeout
+    local timeout = request.count == 0 and math.max(0, waiter.deadline - now()) or request.emitter.timeout
     M.send({ waiter.receiver }, request, timeout)
   end
 end
@@ -256,7 +254,7 @@ local function charge(self, receivers, request)
   local clock = self.waiting == 0 and self.waited or self:clock()
   self.bytes = self.bytes + calls * CALL_COST + (request.calls == 0 and request.size or 0)
   request.calls = request.calls + calls
-  if count > 0 then
+  if not request.on_reply then
     reports.begin(self.node, calls * count)
   end
   for i = 1, calls do
@@ -271,7 +269,7 @@ local function charge(self, receivers, request)
     queue.events_sent = queue.events_sent + count
     subjects[i] = queue.subject
   end
-  local is_used_later = count > 1 or request.has_waiters
+  local is_used_later = request.has_waiters or (count > 1 and not request.on_reply)
   if is_used_later and not request.payload then
     request.payload = core.payload_new(self.node, request.fields)
   end
@@ -316,6 +314,8 @@ local function release(self, request, heard)
     if self.progress.first then
       self.progress:wake_all(true)
     end
+  end
+  if not request.on_reply then
     reports.settle(pool.node.pending_events, request.count)
   end
   if self.waiters.count > 0 or pool.turns.count > 0 then
@@ -338,8 +338,7 @@ local function report_drops(request, to, heard, err)
     if request.event or heard == nil then
       reports.drop(request.emitter, event, to, err)
     elseif err[number] then
-      local fields = { node = to, remote = core.mark_err(err[number]), may_have_run = false }
-      reports.drop(request.emitter, event, to, errors.new("remote_error", err[number].message, fields))
+      reports.drop(request.emitter, event, to, reports.refusal(to, err[number]))
     end
   end
 end
@@ -348,15 +347,15 @@ end
 ---@param self holt.SendQueue
 ---@param receiver holt.Receiver
 ---@param request holt.EmitterRequest
-local function finish(self, receiver, request, heard, err)
+local function finish(self, receiver, request, heard, err, is_held)
   if heard == nil then
     self:explain_timeout(err)
   end
   if heard == nil or (err and request.count > 0) then
     missed.note(request.emitter, self)
   end
-  if request.count == 0 then
-    request.on_reply(receiver.name, heard, err)
+  if request.on_reply then
+    request.on_reply(receiver, heard, err, is_held)
   elseif heard == true then
     request.emitter.sent = request.emitter.sent + 1
   elseif heard or err then
@@ -366,19 +365,6 @@ local function finish(self, receiver, request, heard, err)
     end
   end
   return release(self, request, heard)
-end
-
----@param self holt.SendQueue
----@param name string Of an emitter.
----@param is_held? boolean
-local function note_held(self, name, is_held)
-  local held = self.held or {}
-  if is_held then
-    held[name] = held[name] or "held"
-  else
-    held[name] = nil
-  end
-  self.held = next(held) ~= nil and held
 end
 
 local post_count = 0
@@ -399,20 +385,17 @@ function M.send(receivers, request, timeout)
       local was_sent_later = number >= queue.last_post
       local is_same_process = arrival >> 32 == queue.last_arrival >> 32
       if is_same_process and was_sent_later ~= (arrival > queue.last_arrival) then
-        request.emitter.inbox:warn("order", OVERTAKEN:format(receiver.name))
+        require("holt.emitter.inbox").of(node, request.emitter.name):warn("order", OVERTAKEN:format(receiver.name))
       end
       if was_sent_later then
         queue.last_post = number
         queue.last_arrival = arrival
       end
-      if is_held or queue.held then
-        note_held(queue, request.emitter.name, is_held)
-      end
     end
-    return finish(queue, receiver, request, heard, err)
+    return finish(queue, receiver, request, heard, err, is_held)
   end
   local body = request.payload or request.fields ---@cast body -nil
-  local ok, err = node_post(node, subjects, timeout, on_reply, request.context, body, request.absence_max)
+  local ok, err = node_post(node, subjects, timeout, on_reply, request.context, body, request.absence_max, request.emitter._client)
   if not ok then
     for i = 1, #receivers do
       on_reply(i, nil, err)
@@ -421,15 +404,14 @@ function M.send(receivers, request, timeout)
 end
 
 -- The waiters whose `publish` gives up on a node that has been absent for so long.
----@param queue holt.WaitQueue
----@param absence number
----@return table[]
-local function expired_in(queue, absence)
+---@type fun(queue: holt.WaitQueue, absence: number, client?: string): table[]
+local function expired_in(queue, absence, client)
   local expired = {}
   local entry = queue.first
   while entry do
     local absence_max = entry.request.absence_max
-    if absence_max and absence >= absence_max then
+    local is_meant = not client or client == (entry.request.emitter._client or "")
+    if is_meant and absence_max and absence >= absence_max then
       table.insert(expired, entry)
     end
     entry = entry.after
@@ -440,11 +422,12 @@ end
 ---The node has been absent for so many seconds: refuse the unsent events of each `publish` whose limit that reaches.
 ---@param absence number
 ---@param error_for fun(name: string): holt.Error
-function Queue:refuse_unsent(absence, error_for)
-  for _, waiter in ipairs(expired_in(self.waiters, absence)) do
+---@param client? string As for `core.node_expire_calls`.
+function Queue:refuse_unsent(absence, error_for, client)
+  for _, waiter in ipairs(expired_in(self.waiters, absence, client)) do
     self.waiters:wake(waiter, true)
     missed.note(waiter.request.emitter, self)
-    waiter.request.on_reply(waiter.receiver.name, nil, error_for(waiter.receiver.name))
+    waiter.request.on_reply(waiter.receiver, nil, error_for(waiter.receiver.name))
   end
   self:admit()
 end

@@ -2,7 +2,6 @@
 -- @module holt.emitter.send_queue.progress
 local core = require("holt.core")
 local lists = require("holt.util.lists")
-local requests = require("holt.emitter.send_queue.requests")
 local send_queue = require("holt.emitter.send_queue")
 
 local M = {}
@@ -51,36 +50,6 @@ function M.await_replies(receivers)
   end)
 end
 
----Whether events wait for their turn at one of these nodes.
----@param receivers holt.Receiver[] Other nodes.
----@return boolean
-function M.is_held(receivers)
-  for i = 1, #receivers do
-    if receivers[i].send_queue.held then
-      return true
-    end
-  end
-  return false
-end
-
----Wait until these nodes have handled the events that wait for their turn there. One that misses the deadline is "slow", and is not
----awaited until an event finds it without a backlog.
----@param receivers holt.Receiver[] Other nodes.
----@param deadline number
-function M.await_held(receivers, deadline)
-  for _, receiver in ipairs(receivers) do
-    local queue = receiver.send_queue ---@cast queue -nil
-    local held = queue.held or {}
-    for _, name in ipairs(lists.keys(held)) do
-      local left = deadline - core.now()
-      local is_awaited = held[name] == "held" and left >= TICK and not queue:is_marked("silent")
-      if is_awaited and not core.node_call(queue.pool.node, queue.subject, left, { name, requests.MARKER, "", true, true }) then
-        held[name] = held[name] and "slow"
-      end
-    end
-  end
-end
-
 -- Returns the sum of the queues' replies, and the last of the queues with the fewest bytes, whose node is likely to answer soon.
 ---@param queues holt.SendQueue[]
 local function survey(queues)
@@ -96,20 +65,20 @@ end
 ---Keep pace with many receivers. Links carry a copy of an event for each, and its timeout runs while it waits behind other copies.
 ---So after each STEP_BYTES of copies the sender waits while most nodes lag. The event has gone by then, so the wait changes no order.
 ---The nodes may share a slow link, so they count as silent only when none of them answers.
----@type fun(emitter: holt.SharedEmitter, receivers: holt.Receivers, size: integer)
-function M.pace(emitter, receivers, size)
+---@type fun(emitter: holt.SharedEmitter, others: holt.Receiver[], count: integer, size: integer)
+function M.pace(emitter, others, count, size)
   local pool = emitter.node._send_pool ---@cast pool -nil
-  pool.unpaced_bytes = pool.unpaced_bytes + size * #receivers
+  pool.unpaced_bytes = pool.unpaced_bytes + size * count
   if pool.unpaced_bytes < STEP_BYTES or not core.can_wait() then
     return
   end
-  local queues = lists.pluck(receivers.others, "send_queue")
+  local queues = lists.pluck(others, "send_queue")
   local lagging = lists.filter(queues, function(queue) return not queue:is_marked("lagging") end)
   local deadline = core.now() + emitter.timeout
   local silent_polls = 0
   local replies, emptiest
   local _ <close> = pool:run_clock()
-  await_progress(receivers.others, function(is_behind)
+  await_progress(others, function(is_behind)
     silent_polls = survey(lagging) == replies and silent_polls + 1 or 0
     if silent_polls >= POLLS or core.now() >= deadline then
       for _, queue in ipairs(lagging) do
@@ -117,8 +86,8 @@ function M.pace(emitter, receivers, size)
       end
       return
     end
-    lagging = lists.filter(lagging, function(queue) return is_behind(queue) and queue.bytes > STEP_BYTES // #receivers end)
-    if #lagging > #receivers // 2 then
+    lagging = lists.filter(lagging, function(queue) return is_behind(queue) and queue.bytes > STEP_BYTES // count end)
+    if #lagging > count // 2 then
       replies, emptiest = survey(lagging)
       return emptiest, math.min(deadline, core.now() + send_queue.STALLED / POLLS)
     end

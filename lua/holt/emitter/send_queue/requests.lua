@@ -23,7 +23,9 @@ local core = require("holt.core")
 
 local EVENT_COST <const> = 256 -- An event takes this many bytes of memory beside its name and its values.
 
-local M = { EVENT_COST = EVENT_COST, MARKER = "\0", RESYNC = "" }
+local M = { EVENT_COST = EVENT_COST, MARKER = "\0", RESYNC = "", SEND_SUBJECT = "_holt.emitter.send", BATCH_BYTES = 256 * 1024 }
+M.CALL_COST = 1536 -- A call takes this many bytes of memory beside its events.
+M.REPLY_TIME = 1 -- A client's call of its member lasts this many seconds longer than the member's calls of the subscribers.
 
 ---One event or one batch, for any number of nodes.
 ---@class holt.EmitterRequest
@@ -38,7 +40,7 @@ local M = { EVENT_COST = EVENT_COST, MARKER = "\0", RESYNC = "" }
 ---@field context? string|false Of the call.
 ---@field event_names? string[] Those of a batch, once a report has needed them.
 ---@field absence_max? number Of a `publish`: see holt.emitter.absence.
----@field on_reply? fun(to: string, is_heard: boolean|nil, err: any) Of a `publish`. It must not wait.
+---@field on_reply? fun(to: holt.Receiver, heard: any, err: any, is_held?: boolean) Of a `publish`, or for a client. It must not wait.
 
 ---The request for one event of `notify`.
 ---@type fun(emitter: holt.SharedEmitter, event: string, bytes: string, context?: string|false): holt.EmitterRequest
@@ -46,6 +48,32 @@ function M.single(emitter, event, bytes, context)
   local fields = { emitter.name, event, bytes, false }
   local size = #event + #bytes + EVENT_COST + #(context or "")
   return { emitter = emitter, fields = fields, size = size, calls = 0, count = 1, event = event, context = context }
+end
+
+---@param events string[] The name and the bytes of each.
+---@return integer
+function M.size_of(events)
+  local size = #events // 2 * EVENT_COST
+  for i = 1, #events do
+    size = size + #events[i]
+  end
+  return size
+end
+
+---The request for any number of events of `notify`.
+---@param emitter holt.SharedEmitter
+---@param events string[] The name and the bytes of each.
+---@param contexts? table<integer, string> Their trace contexts, by number.
+---@param size? integer
+---@return holt.EmitterRequest
+function M.batch(emitter, events, contexts, size)
+  local count = #events // 2
+  if count == 1 then
+    return M.single(emitter, events[1], events[2], contexts and contexts[1])
+  end
+  local fields = { emitter.name, false, false, false, events }
+  local context = contexts and require("holt.trace.bus").pack_contexts(contexts, count)
+  return { emitter = emitter, fields = fields, size = size or M.size_of(events), calls = 0, count = count, context = context }
 end
 
 ---The names of a request's events of `notify`, in order.

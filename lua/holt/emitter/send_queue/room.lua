@@ -119,6 +119,19 @@ function M.queue(receivers, request)
   return wait
 end
 
+---Send a request behind the open batches of its receivers.
+---@type fun(receivers: holt.Receiver[], request: holt.EmitterRequest): holt.RoomWait|nil
+function M.send(receivers, request)
+  local ready, full, is_idle = send_queue.partition(receivers, request.size)
+  for i = 1, is_idle and 0 or #ready do
+    ready[i].send_queue:flush()
+  end
+  if ready[1] then
+    send_queue.send(ready, request, request.emitter.timeout)
+  end
+  return full and M.queue(full, request)
+end
+
 ---@param queue holt.SendQueue
 ---@return holt.Error
 local function refusal(queue)
@@ -132,11 +145,11 @@ local function refusal(queue)
 end
 
 ---Wait until the request is sent to each node, or refused.
----@param on_refusal fun(to: string, err: holt.Error) buffer_full, stalled
+---@param on_refusal fun(to: holt.Receiver, err: holt.Error) buffer_full, stalled
 ---@param caller_deadline? number It ends the wait before the handle's timeout.
 function Wait:await(on_refusal, caller_deadline)
   local deadline = math.min(self[1].deadline, caller_deadline or math.huge)
-  local is_notify = not self[1].request.on_reply
+  local is_notify = self[1].request.count > 0
   local pool = self[1].receiver.send_queue.pool
   local roll_at = core.now() + POLL
   local _ <close> = pool:run_clock()
@@ -150,7 +163,7 @@ function Wait:await(on_refusal, caller_deadline)
       elseif core.now() >= deadline or is_given_up then
         waiter.queue:remove(waiter)
         missed.note(waiter.request.emitter, queue)
-        on_refusal(waiter.receiver.name, refusal(queue))
+        on_refusal(waiter.receiver, refusal(queue))
         queue:admit()
       elseif queue.has_turn and core.now() >= roll_at and not pool.is_calling_roll then
         call_roll(pool, waiter, deadline)

@@ -1,26 +1,18 @@
 --- What a client needs to know of an emitter: its subscriptions with the names of their nodes, which only members have.
 -- @module holt.emitter.server
-local absence = require("holt.emitter.absence")
 local core = require("holt.core")
-local leases = require("holt.emitter.server.subscriber_leases")
+local lists = require("holt.util.lists")
+local missed = require("holt.emitter.missed")
 local must = require("holt.util.must")
 local namesakes = require("holt.emitter.namesakes")
+local requests = require("holt.emitter.send_queue.requests")
 local send_queue = require("holt.emitter.send_queue")
+local subscriptions = require("holt.emitter.subscriptions")
 local wait_queues = require("holt.backend.server.wait_queue")
 
-local M = { now = {}, later = {} }
+local M = { later = {} }
 
 local ROUTE, ANSWER = 1, 5 -- seconds until a route to a new subscriber is known; until a subscriber that moves has answered
-local DIGESTS_MAX = 1000 -- A member that has cached this many digests drops them all.
-
----The digests of lists of subscribers, by emitter and event. Each is valid for one revision of its emitter.
----@class holt.DigestCache
----@field member_id? integer A member that starts anew gets another id, and may then join a cluster whose revisions mean other states.
----@field count integer
----@field entries table<string, { revision: integer, digest: string }>
-
----@type table<holt.Node, holt.DigestCache>
-local digest_caches = setmetatable({}, { __mode = "k" })
 
 ---@type holt.WaitRules
 local RULES = {
@@ -35,56 +27,38 @@ local RULES = {
   end,
 }
 
----@param node holt.Node
----@return holt.DigestCache cache It has room for one more entry.
-local function digest_cache(node)
-  local cache = digest_caches[node]
-  local member_id = core.cluster_self(node)
-  if not cache or cache.member_id ~= member_id or cache.count >= DIGESTS_MAX then
-    cache = { member_id = member_id, count = 0, entries = {} }
-    digest_caches[node] = cache
-  end
-  return cache
+---The subscriptions, as `core.emitter_list` gives them.
+---@type fun(asker: holt.Asker, name: string, agreement: string, only: holt.SubscriptionFilter): any[]|nil, holt.Error?
+function M.later.list(asker, name, agreement, only)
+  core.hold_bus_input(asker.node) -- This member may have passed news of a subscription on to the client before applying it.
+  return namesakes.list(wait_queues.box(asker, RULES, name, agreement), only)
 end
 
----The subscriptions, as `core.emitter_list` gives them; "unchanged" if `only.unless` is their digest.
+---The client does not know what has become of its events. Their subscribers are asked to fire `resync`, if it may send events at all.
 ---@param asker holt.Asker
 ---@param name string
 ---@param agreement string
----@param only holt.SubscriptionFilter With `unless`, it has an `event` and no other filter.
----@return any[]|"unchanged"|nil
----@return holt.Error? err
-function M.later.list(asker, name, agreement, only)
-  core.hold_bus_input(asker.node) -- This member may have passed news of a subscription on to the client before applying it.
-  local box = wait_queues.box(asker, RULES, name, agreement)
-  if not only.unless then
-    return namesakes.list(box, only)
-  end
-  local cache = digest_cache(asker.node)
-  local key = string.pack("ss", name, only.event)
-  local cached = cache.entries[key]
-  local size, revision = core.object_size(box, true)
-  if cached and cached.revision == revision and cached.digest == only.unless then
-    return "unchanged"
-  end
-  local list, err = core.emitter_list(box, only.event)
-  if not list or only.unless ~= core.sha256_hex(assert(core.msgpack_encode(list))) then
-    return list, err
-  end
-  if size and list[1] then ---@cast revision integer
-    cache.count = cache.count + (cached and 0 or 1)
-    cache.entries[key] = { revision = revision, digest = only.unless }
-  end
-  return "unchanged"
-end
-
----The state of the route to each subscribed node with one of these ids.
----@param asker holt.Asker
----@param ids integer[]
----@param awaits_stopping boolean
----@return holt.RouteState[]
-function M.now.routes(asker, ids, awaits_stopping)
-  return absence.routes_to(asker.node, ids, awaits_stopping)
+---@param events string[]
+---@param own_id? integer
+---@param only? integer[] Only the nodes with these ids are in doubt.
+---@return string[][] names The other subscribed nodes, for each event.
+function M.later.doubt(asker, name, agreement, events, own_id, only)
+  local node, is_meant = asker.node, only and lists.set(only)
+  local view = { wait_queues.box(asker, RULES, name, agreement), node = node, name = name, agreement = agreement, is_for_clients = true,
+    index = { receivers = {} } }
+  local may_send = core.client_may_call(node, asker.connection, requests.SEND_SUBJECT, true)
+  return lists.map(events, function(event)
+    local names = {}
+    for _, receiver in ipairs(must(subscriptions.receivers(view, event))) do
+      if receiver.id ~= own_id and (not is_meant or is_meant[receiver.id]) then
+        table.insert(names, receiver.name)
+        if may_send then
+          missed.note(view, receiver.send_queue)
+        end
+      end
+    end
+    return names
+  end)
 end
 
 ---Whether it is certain that no node answers for the subscriptions under this id. The member calls, so the client needs no right to.
@@ -119,18 +93,6 @@ function M.later.await_end(asker, name, key)
   end
   waits:wait(asker, "", 1)
   return true
-end
-
-M.later.hold_lease = leases.hold
-M.now.release_lease = leases.release
-
----@param asker holt.Asker
----@param name string
----@param events string[]
-function M.later.await_recall(asker, name, events)
-  if asker:may_read(name, true) then
-    leases.await_recall(asker.node, name, events)
-  end
 end
 
 return M

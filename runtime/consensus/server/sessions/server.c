@@ -107,20 +107,23 @@ bool holt_server_serves(struct holt_server *s, const struct holt_link *link) {
   return conn && conn->state == HOLT__WELCOMED;
 }
 
+int holt_server_check_use(const struct holt_server *s, struct holt_link *link, struct holt_err *err) {
+  size_t len = strlen(s->name);
+  if (holt_link_may(link, HOLT_MAY_USE, s->name, len)) return 0;
+  holt_link_deny(link, HOLT_MAY_USE, s->name, len);
+  return holt_link_denied_err(link, HOLT_MAY_USE, s->name, len, err);
+}
+
 /* --- Receiving ----------------------------------------------------------------------------------------- */
 
 static int check_hello(const struct holt__connection *conn, const char *cluster, struct holt_err *err) {
   const struct holt_server *s = conn->server;
-  struct holt_link *link = conn->channel.link;
-  size_t len = strlen(s->name);
   if (strcmp(cluster, s->name) != 0)
     return holt_err_set(err, HOLT_EFOREIGN,
                         "it is a member of the cluster '%s', and the client asks for '%.64s'; give both the "
                         "same cluster.name",
                         s->name, cluster);
-  if (holt_link_may(link, HOLT_MAY_USE, s->name, len)) return 0;
-  holt_link_deny(link, HOLT_MAY_USE, s->name, len);
-  return holt_link_denied_err(link, HOLT_MAY_USE, s->name, len, err);
+  return holt_server_check_use(s, conn->channel.link, err);
 }
 
 /* An empty name asks for whichever cluster the member is in. */

@@ -54,5 +54,8 @@ bool holt_server_is_choked(struct holt_server *server, uint64_t connection);
 struct holt_link *holt_server_link(struct holt_server *server, uint64_t connection);
 /* Whether the member has welcomed the client at this link. */
 bool holt_server_serves(struct holt_server *server, const struct holt_link *link);
+/* 0 if the certificate of the client at this link lets it use the cluster; else HOLT_EDENIED, and both log.
+ */
+int holt_server_check_use(const struct holt_server *server, struct holt_link *link, struct holt_err *err);
 
 #endif /* HOLT_SERVER_SESSIONS_SESSIONS_H */

@@ -50,6 +50,7 @@ struct call {
   bool may_have_run;
   uint8_t codec;
   char responder[65];
+  char client[HOLT_NAME_MAX + 1]; /* The name of the client for which it is made, or "". */
   struct holt_writer payload;
   char subject[HOLT_SUBJECT_MAX + 1];
 };
@@ -367,7 +368,7 @@ static int l_call_patiently(lua_State *L) {
 
 /* The calls of l_post. All fail, or none. */
 static int post_all(lua_State *L, struct lua_node *node, struct holt_msg *payload, uint64_t timeout_ms,
-                    struct expiry expiry, struct holt_err *err) {
+                    struct expiry expiry, const char *client, struct holt_err *err) {
   struct holt_buf subject, context = {0};
   if (lua_type(L, 5) == LUA_TSTRING) context.data = (const uint8_t *)lua_tolstring(L, 5, &context.len);
   for (lua_Integer place = 1; lua_rawgeti(L, 2, place) == LUA_TSTRING; place++) {
@@ -385,25 +386,29 @@ static int post_all(lua_State *L, struct lua_node *node, struct holt_msg *payloa
       return err->code;
     }
     call->expiry = expiry;
+    if (client[0] != '\0')
+      holt_call_set_client(call->call, memcpy(call->client, client, sizeof call->client));
     if (context.len > 0) holt_call_set_context(call->call, context);
   }
   return 0;
 }
 
-/* post(node, subjects, timeout, callback, context | nil, payload | request, absence_max?) -> true | nil, err.
- * As call_patiently for each of a list of subjects of one length, but it returns at once. After true,
- * `callback` gets the place and the results of each call; it must not wait. The calls name their context,
- * since one task may post for others. */
+/* post(node, subjects, timeout, callback, context | nil, payload | request, absence_max?, client?) -> true |
+ * nil, err. As call_patiently for each of a list of subjects of one length, but it returns at once. After
+ * true, `callback` gets the place and the results of each call; it must not wait. The calls name their
+ * context, since one task may post for others. `client` is a name for holt_call_set_client. */
 static int l_post(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   luaL_checktype(L, 2, LUA_TTABLE);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
   if (node->node == NULL) return fail_closed(L);
+  char client[HOLT_NAME_MAX + 1] = "";
+  if (lua_type(L, 8) == LUA_TSTRING) snprintf(client, sizeof client, "%s", lua_tostring(L, 8));
   struct expiry expiry = take_expiry(L, 7);
   struct holt_msg *payload =
       lua_istable(L, 6) ? encode_payload(L, node, 6) : holt_msg_retain(*check_payload(L, 6));
   struct holt_err err;
-  int rc = post_all(L, node, payload, timeout_ms, expiry, &err);
+  int rc = post_all(L, node, payload, timeout_ms, expiry, client, &err);
   holt_msg_release(payload);
   if (rc != 0) return push_failure(L, &err, false);
   lua_pushboolean(L, 1);
@@ -421,14 +426,17 @@ static int l_stall_calls(lua_State *L) {
   return 0;
 }
 
-/* expire_calls(node, { [subject] = seconds }): the responders of these subjects have been absent for so long.
- * A call ends with `timeout` once the absence has reached its `absence_max`. */
+/* expire_calls(node, { [subject] = seconds }, client?): the responders of these subjects have been absent for
+ * so long. A call ends with `timeout` once the absence has reached its `absence_max`. With `client`, only the
+ * calls for the client of that name end, and with "" only those for no client. */
 static int l_expire_calls(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   luaL_checktype(L, 2, LUA_TTABLE);
+  const char *client = luaL_optstring(L, 3, NULL);
   HOLT_LIST_EACH(&node->calls->waiting, at, next) {
     struct call *call = HOLT_CONTAINER(at, struct call, node_list);
     if (!call->expiry.is_set) continue;
+    if (client != NULL && strcmp(call->client, client) != 0) continue;
     bool is_absent = lua_getfield(L, 2, call->subject) == LUA_TNUMBER;
     if (is_absent && lua_tonumber(L, -1) >= call->expiry.absence_max) holt_call_expire(call->call);
     lua_pop(L, 1);

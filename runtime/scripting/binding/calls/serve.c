@@ -318,11 +318,23 @@ bool holt__request_event(lua_State *L, const struct holt_task *task) {
   return true;
 }
 
-/* request_context() -> the unchecked trace context of the request that the running task handles | nil */
-static int l_request_context(lua_State *L) {
+static const struct holt_request *current_request(lua_State *L) {
   const struct holt_task *task = holt_task_current(holt_script_of(L));
   const struct serving *serving = task != NULL && holt__handles_request(task) ? holt_task_arg(task) : NULL;
-  const struct holt_request *request = serving != NULL ? serving->request : NULL;
+  return serving != NULL ? serving->request : NULL;
+}
+
+/* request_client() -> the boot of the running task's caller, if that is a client of this node | nothing */
+static int l_request_client(lua_State *L) {
+  const struct holt_request *request = current_request(L);
+  if (request == NULL || request->client == 0) return 0;
+  lua_pushinteger(L, (lua_Integer)request->client);
+  return 1;
+}
+
+/* request_context() -> the unchecked trace context of the request that the running task handles | nil */
+static int l_request_context(lua_State *L) {
+  const struct holt_request *request = current_request(L);
   if (request == NULL || request->context.len == 0)
     lua_pushnil(L);
   else
@@ -454,7 +466,7 @@ static int l_serve(lua_State *L) {
     return holt_lua_fail(L, &err);
   }
   if (lua_toboolean(L, 5)) holt_serve_exempt(serve->serve);
-  serve->is_offered = holt_direct_boot(holt_buf(subject, len)) == 0;
+  serve->is_offered = holt_is_offered(holt_buf(subject, len));
   if (serve->is_offered) node->services->limit.used++;
   serve->node = holt__node_retain(node);
   serve->refs = 1;
@@ -541,6 +553,7 @@ void holt__binding_services(lua_State *L) {
   static const luaL_Reg functions[] = {{"node_serve", l_serve},
                                        {"node_unserve", l_unserve},
                                        {"node_reserve", l_reserve},
+                                       {"request_client", l_request_client},
                                        {"request_context", l_request_context},
                                        {"cap_timeout", l_cap_timeout},
                                        {"plain_key_timeout", l_plain_key_timeout},

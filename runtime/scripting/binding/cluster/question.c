@@ -160,12 +160,16 @@ static int l_is_choked(lua_State *L) {
   return 1;
 }
 
+static struct holt_link *link_of_connection(lua_State *L) {
+  struct holt_server *server = open_server(L);
+  uint64_t connection = (uint64_t)luaL_checkinteger(L, 2);
+  return server != NULL ? holt_server_link(server, connection) : NULL;
+}
+
 /* client_identity(node, connection) -> name, boot, the name in its certificate or nil; nothing when the
  * connection has ended */
 static int l_identity(lua_State *L) {
-  struct holt_server *server = open_server(L);
-  uint64_t connection = (uint64_t)luaL_checkinteger(L, 2);
-  struct holt_link *link = server != NULL ? holt_server_link(server, connection) : NULL;
+  struct holt_link *link = link_of_connection(L);
   if (link == NULL) return 0;
   char boot[17];
   snprintf(boot, sizeof boot, "%016llx", (unsigned long long)holt_link_boot(link));
@@ -176,12 +180,9 @@ static int l_identity(lua_State *L) {
   return 3;
 }
 
-static int answer_may(lua_State *L, enum holt_right right) {
-  struct holt_server *server = open_server(L);
-  uint64_t connection = (uint64_t)luaL_checkinteger(L, 2);
+static int answer_may(lua_State *L, struct holt_link *link, enum holt_right right) {
   size_t len;
   const char *name = luaL_checklstring(L, 3, &len);
-  struct holt_link *link = server != NULL ? holt_server_link(server, connection) : NULL;
   struct holt_err err;
   if (link == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
   if (holt_link_may(link, right, name, len)) {
@@ -196,12 +197,30 @@ static int answer_may(lua_State *L, enum holt_right right) {
 /* client_may_read(node, connection, name, is_quiet) -> true | nil, err; unless quiet, both sides log a
  * refusal */
 static int l_may_read(lua_State *L) {
-  return answer_may(L, HOLT_MAY_READ);
+  return answer_may(L, link_of_connection(L), HOLT_MAY_READ);
 }
 
 /* client_may_produce(node, connection, name, is_quiet) -> the same */
 static int l_may_produce(lua_State *L) {
-  return answer_may(L, HOLT_MAY_PRODUCE);
+  return answer_may(L, link_of_connection(L), HOLT_MAY_PRODUCE);
+}
+
+/* client_may_call(node, connection, subject, is_quiet) -> the same */
+static int l_may_call(lua_State *L) {
+  return answer_may(L, link_of_connection(L), HOLT_MAY_CALL);
+}
+
+/* caller_may_read(node, boot, name) -> the same for the client of `request_client`, which must also be
+ * allowed to use the cluster. Its call may arrive on a new connection before its greeting. */
+static int l_caller_may_read(lua_State *L) {
+  const struct holt_server *server = open_server(L);
+  uint64_t boot = (uint64_t)luaL_checkinteger(L, 2);
+  if (server == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  const struct holt_edge *edge = holt_overlay_client(holt_node_overlay(holt__check_node(L, 1)->node), boot);
+  if (edge == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
+  struct holt_err err;
+  if (holt_server_check_use(server, edge->link, &err) != 0) return holt_lua_fail(L, &err);
+  return answer_may(L, edge->link, HOLT_MAY_READ);
 }
 
 /* client_notify(node, bytes), at a client */
@@ -220,11 +239,14 @@ static int l_pin(lua_State *L) {
   return 0;
 }
 
-/* client_has_member(node) -> see holt_client_has_member */
-static int l_has_member(lua_State *L) {
+/* client_member(node) -> the boot of holt_client_member, and whether it is newer than 0.9.0 | nothing */
+static int l_member(lua_State *L) {
   struct holt_client *client = open_client(L);
-  lua_pushboolean(L, client != NULL && holt_client_has_member(client));
-  return 1;
+  const struct holt_link *link = client != NULL ? holt_client_member(client) : NULL;
+  if (link == NULL || !holt_link_is_up(link)) return 0;
+  lua_pushinteger(L, (lua_Integer)holt_link_boot(link));
+  lua_pushboolean(L, holt_link_speaks_0_10(link));
+  return 2;
 }
 
 /* client_next_write(node) -> the number that its next write gets; 0 once it is closed */
@@ -264,9 +286,11 @@ void holt__binding_questions(lua_State *L) {
                                        {"client_identity", l_identity},
                                        {"client_may_read", l_may_read},
                                        {"client_may_produce", l_may_produce},
+                                       {"client_may_call", l_may_call},
+                                       {"caller_may_read", l_caller_may_read},
                                        {"client_notify", l_notify},
                                        {"client_pin", l_pin},
-                                       {"client_has_member", l_has_member},
+                                       {"client_member", l_member},
                                        {"client_next_write", l_next_write},
                                        {"client_hold_writes", l_hold_writes},
                                        {"client_era", l_era},
