@@ -4,7 +4,7 @@ local holt = require("holt")
 local networks = require("holt.test.network")
 local test = require("holt.test")
 
--- The rows of spec/compat/ancestors.md that no other spec shows.
+-- The rows of docs/internals/coming-from.md that no other spec shows; spec/compat/ancestors.md says which spec shows each.
 
 local nodes, network
 
@@ -667,18 +667,23 @@ describe("a peer", function()
   end)
 end)
 
-describe("spec/compat/ancestors.md", function()
-  it("has holt's equivalent in each row, but for those of tests and examples", function()
-    local count, is_for_users = 0, true
-    for line in io.lines("spec/compat/ancestors.md") do
+describe("docs/internals/coming-from.md", function()
+  -- The first cells of the tables of a page, but for those of tests and examples, which no user asks for.
+  local function names_in(path)
+    local names, is_for_users = {}, true
+    for line in io.lines(path) do
       if line:find("^#") then
         is_for_users = not line:find("What its", 1, true)
-      elseif is_for_users and line:find("^| ") then
-        assert.matches("^| [^|]+ | [^|]+ | [^|]*|$", line)
-        count = count + 1
+      elseif is_for_users and line:find("^|") then
+        names[#names + 1] = line:match("^| (.-) | ")
       end
     end
-    assert.is_true(count > 150)
+    table.sort(names)
+    return names
+  end
+
+  it("has a spec for each row", function()
+    assert.same(names_in("spec/compat/ancestors.md"), names_in("docs/internals/coming-from.md"))
   end)
 
   it("has specs that exist", function()

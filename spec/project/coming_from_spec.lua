@@ -35,10 +35,11 @@ local function has_method(class, name)
   return declared[class .. ":" .. name] == true
 end
 
-for _, path in ipairs {
-  "docs/internals/coming-from.md", "docs/start/coming-from-bullmq.md", "docs/start/coming-from-temporal.md",
-  "docs/start/coming-from-nats.md", "docs/start/coming-from-etcd.md", "spec/compat/ancestors.md",
+for _, page in ipairs {
+  "internals/coming-from", "start/coming-from-bullmq", "start/coming-from-temporal", "start/coming-from-nats", "start/coming-from-etcd",
 } do
+  local path = ("docs/%s.md"):format(page)
+
   describe(path, function()
     local text = assert(file.read(path))
 
