@@ -53,7 +53,6 @@ void holt_links_keep_event(struct holt_links *links, struct holt_msg *event) {
     return;
   }
   struct holt_msg *oldest = holt__ring_rotate(ring, holt_msg_retain(event));
-  __builtin_prefetch(ring->slots[ring->head], 1); /* The next event needs it, and it has left the cache. */
   int64_t growth = (int64_t)event->len - oldest->len;
   history->end++;
   history->load_max -= growth;

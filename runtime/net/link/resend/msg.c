@@ -205,12 +205,9 @@ struct holt_msg *holt__lane_out_blank(struct holt_lane_out *lane, size_t index) 
 }
 
 int64_t holt__lane_out_ack(struct holt_lane_out *lane, uint64_t number) {
-  enum { AHEAD = 8 };
   if (number < lane->base || number - lane->base > lane->written) return HOLT_EPROTOCOL;
   int64_t count = (int64_t)(number - lane->base);
   for (; lane->base < number; lane->base++) {
-    /* The messages have left the cache since they were sent. */
-    if (lane->unacked.count > AHEAD) __builtin_prefetch(holt__ring_at(&lane->unacked, AHEAD), 1);
     struct holt_msg *msg = holt__ring_shift(&lane->unacked);
     lane->written_cost -= cost_of(msg);
     holt_msg_release(msg);
