@@ -27,8 +27,14 @@ local NAMING = 3 -- Seconds that a failed batch waits for the names of its subsc
 local TIMEOUT_MAX = 1e6 -- Seconds. A call cannot carry an endless timeout.
 local BATCH_BYTES, EVENT_COST, REPLY_TIME = requests.BATCH_BYTES, requests.EVENT_COST, requests.REPLY_TIME
 
+---One `publish`, or consecutive events of `notify` on one handle. It has the fields of its request, and what the replies have brought.
+---@alias holt.ClientBatch table
+
+---`batches` has the waiting ones by number, from `next` to `count`; `open` still takes events. `in_flight` are at the member `member`.
+---@alias holt.BatchQueue table
+
 ---@class holt.Node
----@field _batch_queue? table
+---@field _batch_queue? holt.BatchQueue
 
 ---@class holt.SharedEmitter
 ---@field _audiences? table<string, { count: integer, expires_at: number }> By event: how many other nodes subscribed at the last reply.
@@ -36,6 +42,7 @@ local BATCH_BYTES, EVENT_COST, REPLY_TIME = requests.BATCH_BYTES, requests.EVENT
 
 --- Replies -------------------------------------------------------------------------------------------------------------
 
+---@type fun(emitter: holt.SharedEmitter, counts: table<string, integer>)
 local function learn_audiences(emitter, counts)
   local now, known = core.now(), emitter._audiences
   if now > (emitter._audiences_pruned_at or 0) + KNOWN then
@@ -50,6 +57,7 @@ local function learn_audiences(emitter, counts)
 end
 
 -- Take note of a node that has not confirmed the events with these numbers, or all of the batch.
+---@type fun(batch: holt.ClientBatch, failure: table, numbers?: integer[])
 local function take_failure(batch, failure, numbers)
   if not failure.is_heard and not failure.refused then
     failure.err = errors.new(failure.err.code, failure.err.message, failure.err)
@@ -69,6 +77,7 @@ local function take_failure(batch, failure, numbers)
 end
 
 -- Returns the ids of the nodes to which a closing member has not sent.
+---@type fun(batch: holt.ClientBatch, reply: table): integer[]
 local function take_reply(batch, reply)
   local unsent = {}
   batch.emitter.sent = batch.emitter.sent + reply.sent
@@ -90,6 +99,7 @@ end
 --- The queue -----------------------------------------------------------------------------------------------------------
 
 -- The batch makes room for others, and a `notify` that waits for it returns.
+---@type fun(self: holt.BatchQueue, batch: holt.ClientBatch)
 local function release(self, batch)
   if not self.unanswered[batch] then
     return
@@ -105,6 +115,7 @@ local function release(self, batch)
 end
 
 -- Report the nodes that may have missed the events of a failed batch. Without their names, `publish` fails as a whole.
+---@type fun(batch: holt.ClientBatch, err: holt.Error?, is_member_usable: boolean)
 local function report_failed(batch, err, is_member_usable)
   local emitter, numbers = batch.emitter, {}
   for i = 1, #batch.events, 2 do
@@ -122,6 +133,7 @@ local function report_failed(batch, err, is_member_usable)
   end
 end
 
+---@type fun(self: holt.BatchQueue, batch: holt.ClientBatch)
 local function finish(self, batch)
   release(self, batch)
   if batch.kind == "notify" then
@@ -130,8 +142,9 @@ local function finish(self, batch)
   end
 end
 
-local run
+local run ---@type fun(self: holt.BatchQueue)
 
+---@type fun(self: holt.BatchQueue, batch: holt.ClientBatch)
 local function enqueue(self, batch)
   self.batches[batch.number] = batch
   self.next = math.min(self.next, batch.number)
@@ -142,6 +155,15 @@ local function enqueue(self, batch)
   end
 end
 
+---@type fun(self: holt.BatchQueue, batch: holt.ClientBatch)
+local function dequeue(self, batch)
+  self.batches[batch.number] = nil
+  if self.open == batch then
+    self.open = nil
+  end
+end
+
+---@type fun(self: holt.BatchQueue, timeout: number, request: table): table|nil, holt.Error?
 local function call(self, timeout, request)
   request.member = self.member
   local reply, err = core.node_call_patiently(self.node, requests.SEND_SUBJECT, timeout + REPLY_TIME, request)
@@ -151,6 +173,7 @@ local function call(self, timeout, request)
   return reply, err
 end
 
+---@type fun(self: holt.BatchQueue, batch: holt.ClientBatch, cost: integer)
 local function send(self, batch, cost)
   local emitter = batch.emitter
   local timeout = math.min(emitter.timeout, TIMEOUT_MAX)
@@ -187,9 +210,8 @@ local function send(self, batch, cost)
   finish(self, batch)
 end
 
--- Wait until a member serves this client. The question has no other purpose: no event has that name.
----@return integer|nil member Its boot.
----@return holt.Error? err
+-- Wait until a member serves this client, and return its boot. The question has no other purpose: no event has that name.
+---@type fun(emitter: holt.SharedEmitter, deadline: number): integer|nil, holt.Error?
 local function await_member(emitter, deadline)
   local member, is_current = core.client_member(emitter.node)
   while not member do
@@ -218,8 +240,7 @@ function run(self)
     elseif is_full or (member ~= self.member and self.in_flight > 0) then
       self.changed:wait(not member and core.now() + 0.1 or nil) -- The same member may return.
     elseif is_current then
-      self.batches[batch.number] = nil
-      self.open = self.open ~= batch and self.open or nil
+      dequeue(self, batch)
       self.member = member
       self.in_flight = self.in_flight + 1
       self.window = self.window + cost
@@ -228,8 +249,7 @@ function run(self)
     else
       local _, err = await_member(batch.emitter, batch.deadline)
       if err and self.batches[batch.number] then
-        self.batches[batch.number] = nil
-        self.open = self.open ~= batch and self.open or nil
+        dequeue(self, batch)
         report_failed(batch, err, false)
         finish(self, batch)
       end
@@ -238,8 +258,7 @@ function run(self)
 end
 
 -- Wait for a member and for room, and then add an event to the queue.
----@return table|nil batch
----@return holt.Error? err
+---@type fun(emitter: holt.SharedEmitter, kind: string, event: string, bytes: string, deadline?: number): holt.ClientBatch?, holt.Error?
 local function add(emitter, kind, event, bytes, deadline)
   local node = emitter.node
   node._batch_queue = node._batch_queue or { node = node, batches = {}, unanswered = {}, next = 1, count = 0, bytes = 0, in_flight = 0,
@@ -318,7 +337,7 @@ function M.publish(self, event, bytes)
   local queue = self.node._batch_queue ---@cast queue -nil
   local _ <close> = defer(function()
     if queue.batches[batch.number] then -- No caller waits for it any more.
-      queue.batches[batch.number] = nil
+      dequeue(queue, batch)
       finish(queue, batch)
     end
   end)

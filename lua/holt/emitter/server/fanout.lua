@@ -25,11 +25,15 @@ local PROMPT = 0.02 -- Seconds. Only a batch that takes longer pays for the sear
 ---@class holt.Node
 ---@field _fanout? { views: table<string, table>, view_count: integer, calls: table<integer, integer>, outcomes: table<string, table> }
 
-local handlers = {}
+---One request. It has the fields of a handle that holt.emitter.sending needs, and gathers the outcome of a batch.
+---@alias holt.ClientSender any
+
+local handlers = {} ---@type table<string, fun(self: holt.ClientSender, request: table): table>
 
 -- What `subscriptions.receivers` needs of a handle. A member with a new id may be in a cluster whose revisions mean other states.
+---@type fun(node: holt.Node, request: table): table
 local function view_of(node, request)
-  local state = node._fanout
+  local state = assert(node._fanout)
   local key = string.pack("ssj", request.name, request.agreement, core.cluster_self(node) or 0)
   if not state.views[key] then
     state.view_count = state.view_count % VIEWS_MAX + 1
@@ -41,8 +45,9 @@ local function view_of(node, request)
 end
 
 -- The subscribers of an event, without the client itself. Its requests in flight share that list.
+---@type fun(sender: holt.ClientSender, request: table, event: string): holt.Receivers
 local function receivers_of(sender, request, event)
-  local all = must(subscriptions.receivers(sender.view, event))
+  local all = must(subscriptions.receivers(sender.view, event)) ---@type any
   local only = request.only and lists.set(request.only)
   all.by_client = all.by_client or setmetatable({}, { __mode = "v" })
   local list = not only and all.by_client[request.id or 0]
@@ -60,6 +65,7 @@ end
 
 -- Group the nodes by the names of the batch to which they subscribe, so that each node gets one call. A group has `receivers`, `events`,
 -- and the `numbers` of those in the batch.
+---@type fun(sender: holt.ClientSender, request: table): table[]
 local function group(sender, request)
   local events, by_name, names = request.events, {}, {}
   for i = 1, #events, 2 do
@@ -102,6 +108,7 @@ local function group(sender, request)
   return groups
 end
 
+---@type fun(self: holt.ClientSender, each: table, receiver: holt.Receiver, failure: table)
 local function add_failure(self, each, receiver, failure)
   failure.id = receiver.id
   failure.name = receiver.name
@@ -111,6 +118,7 @@ local function add_failure(self, each, receiver, failure)
 end
 
 -- The nodes that owe a reply. An outcome may be kept for long, so it forgets the others.
+---@type fun(self: holt.ClientSender): holt.Receiver[]
 local function find_open(self)
   local open = {}
   for _, each in ipairs(self.left > 0 and self.groups or {}) do
@@ -122,6 +130,7 @@ local function find_open(self)
 end
 
 -- Reply with what has happened since the last reply, and keep an unfinished outcome for the client's next request.
+---@type fun(self: holt.ClientSender): table
 local function report(self)
   local open = find_open(self)
   local reply = { sent = self.sent, audiences = self.audiences, failures = self.failures, numbers = self.numbers,
@@ -139,6 +148,7 @@ local function report(self)
   return reply
 end
 
+---@type fun(self: holt.ClientSender, each: table, contexts?: table): holt.RoomWait|nil
 local function send_group(self, each, contexts)
   if contexts and each.numbers then
     contexts = lists.map(each.numbers, function(number) return contexts[number] or false end)
@@ -165,7 +175,11 @@ local function send_group(self, each, contexts)
 end
 
 function handlers.notify(self, request)
-  self.audiences, self.failures, self.numbers, self.has_ended, self.held = {}, {}, {}, {}, {}
+  self.audiences = {}
+  self.failures = {}
+  self.numbers = {}
+  self.has_ended = {}
+  self.held = {}
   self.groups = group(self, request)
   self.left = 0
   self.ended = core.gate()
@@ -199,6 +213,7 @@ end
 
 -- Wait until the nodes at which the events wait for their turn have handled them. One that takes too long is *slow*, and is not awaited
 -- until an event finds it without a backlog.
+---@type fun(self: holt.ClientSender, timeout: number)
 local function await_turns(self, timeout)
   local held, slow = self.held, self.view.slow
   local left, ended = #held, core.gate()
@@ -252,6 +267,7 @@ function handlers.hurry(self)
   return {}
 end
 
+---@type fun(node: holt.Node, request: any): table
 local function handle(node, request)
   local boot, call = core.request_client(), assert(core.event())
   if not boot then
