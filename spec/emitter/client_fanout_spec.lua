@@ -63,6 +63,15 @@ describe("a client that sends to many nodes", function()
     end)
   end)
 
+  it("delivers a batch with values of each length that MessagePack tells apart", function()
+    simulate(function(s)
+      s:eval("c2", "lengths = {} assert(news:subscribe('text', function(text) table.insert(lengths, #text) end))")
+      local lengths = { 0, 0, 30, 31, 253, 254, 65532, 65533 } -- The first event goes alone. Each is encoded before it enters the batch.
+      s:eval("c1", "for _, length in ipairs(...) do assert(news:notify('text', ('x'):rep(length))) end assert(node:flush())", lengths)
+      assert.same(lengths, s:eval("c2", "lengths"))
+    end)
+  end)
+
   it("waits once for all that are silent", function()
     simulate(function(s)
       for i = 3, SUBSCRIBERS + 1 do

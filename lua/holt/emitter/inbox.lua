@@ -303,13 +303,13 @@ local function reply_with(failures)
 end
 
 -- The trace contexts of the events in the request of `notify` that the running task handles, by number.
----@param request any[]
+---@param request table
 ---@return table<integer, string>
 local function contexts_of(request)
   if request[2] then
     return { core.request_context() }
   end
-  return require("holt.trace.bus").unpack_contexts(core.request_context() or "", #request[5] // 2)
+  return require("holt.trace.bus").unpack_contexts(core.request_context() or "", request.count or #request[5] // 2)
 end
 
 -- As `inbox_publish`, in the trace of the request that the running task handles.
@@ -323,14 +323,15 @@ local arrival_count = math.floor(core.wall() * 1000) << 32
 
 -- The reply to one event of `notify`, or to a batch.
 ---@param self holt.Inbox
----@param request any[]
+---@param request table
 ---@param contexts table<integer, string>|false
 local function take(self, request, contexts)
   local call = assert(core.event())
   local left, origin, batch, arrival = assert(call.left), call.origin, request[5], arrival_count + 1
   arrival_count = arrival
   if not request[2] then
-    local heard, refused, is_held = tally(self, #batch // 2, core.inbox_take(self.box, batch, core.cap_timeout(left), contexts, origin))
+    local count = request.count or #batch // 2 -- With `count`, the events are still encoded: see binding/base/batch.h.
+    local heard, refused, is_held = tally(self, count, core.inbox_take(self.box, batch, core.cap_timeout(left), contexts, origin))
     if is_held then
       return heard, refused, arrival, true
     end
@@ -348,10 +349,11 @@ end
 
 -- The reply to `notify` while the script starts. An event that is kept counts as heard.
 ---@param self holt.Inbox
----@param request any[]
+---@param request table
 local function take_early(self, request)
   local is_batch = not request[2]
   local batch = is_batch and request[5] or { request[2], request[3] }
+  batch = request.count and core.batch_events(batch) or batch
   local contexts = trace.is_on and contexts_of(request) or NONE
   local others, numbers = early.keep(self.node, self.name, batch, contexts)
   if #others == #batch then

@@ -16,7 +16,7 @@ function core.audience_new(subscribers) end
 
 ---Queue events of `notify`, and wait until their calls have begun, or wait in lanes.
 ---@param inbox userdata
----@param events string[] The name and the bytes of each.
+---@param events string[]|userdata The name and the bytes of each, or the batch of a request that is not answered yet.
 ---@param timeout number
 ---@param contexts? table<integer, string>|false Their trace contexts, by number.
 ---@param origin? string|string[] The node that has sent them, or that of each.
@@ -25,6 +25,10 @@ function core.audience_new(subscribers) end
 ---@return integer? first_late The number of the first event that was removed at the time-out.
 ---@return boolean? is_held A call waits in a lane with a concurrency of 1.
 function core.inbox_take(inbox, events, timeout, contexts, origin) end
+
+---@param batch userdata As for `inbox_take`.
+---@return string[] events The name and the bytes of each.
+function core.batch_events(batch) end
 
 ---The same for one event. It waits only if the inbox has no room.
 ---@param inbox userdata

@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "net/wire/direct.h"
+#include "scripting/binding/base/batch.h"
 #include "scripting/binding/base/types.h"
 #include "scripting/binding/binding.h"
 #include "scripting/binding/calls/calls.h"
@@ -40,6 +41,7 @@ struct lua_serve {
   unsigned active;
   bool is_offered; /* Other nodes know of it, and it counts against max_services. */
   bool is_diagnostic;
+  bool is_inbox;            /* It takes the events of emitters. */
   bool has_told;            /* that the handler returned nothing */
   struct holt_list waiting; /* struct serving beyond `concurrency` */
   char subject[HOLT_SUBJECT_MAX + 1];
@@ -139,6 +141,8 @@ static int push_handler_call(lua_State *L, const struct serving *serving) {
   const struct holt_request *request = serving->request;
   struct holt__origin from = {.kind = "request", .subject = request->subject, .node = request->origin};
   lua_rawgeti(L, LUA_REGISTRYINDEX, serving->serve->ref);
+  bool may_be_batch = serving->serve->is_inbox && request->codec == HOLT_CODEC_MSGPACK;
+  if (may_be_batch && holt__batch_push(L, request->payload)) return 1;
   return holt__values_push(L, serving->serve->node->codecs, request->codec, request->payload, &from);
 }
 
@@ -477,6 +481,7 @@ static int l_serve(lua_State *L) {
   serve->concurrency = (unsigned)concurrency;
   serve->has_told = lua_toboolean(L, 5); /* holt's own handlers know what they do */
   memcpy(serve->subject, subject, len);
+  serve->is_inbox = lua_toboolean(L, 5) && holt_emitter_subject_id(holt_buf(subject, len)) != 0;
   serve->is_diagnostic = holt__is_diagnostic(serve->subject);
   holt_list_init(&serve->waiting);
   holt_list_push(&node->services->serves, &serve->node_list);

@@ -7,10 +7,12 @@
  *
  * The upvalues of each function are the metatables of inboxes, subscribers and audiences. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "base/rand.h"
 #include "base/size.h"
+#include "scripting/binding/base/batch.h"
 #include "scripting/binding/binding.h"
 #include "scripting/binding/events/events.h"
 #include "scripting/binding/script/trace.h"
@@ -43,23 +45,36 @@ static void *check_box(lua_State *L, int index, int type) {
 
 /* --- Messages ------------------------------------------------------------------------------------- */
 
-/* Queue the event whose name and bytes are on top, and pop them. False: it has no subscriber. The table of
- * audiences is at `index`. The caller fills in `event`, except for its payload. */
-static bool enqueue(lua_State *L, struct holt_inbox *inbox, int index, struct holt_inbox_event *event) {
-  int name = lua_gettop(L) - 1;
-  size_t len;
-  if (lua_type(L, -1) != LUA_TSTRING) luaL_error(L, "internal error: the bytes of an event must be a string");
-  const char *bytes = lua_tolstring(L, -1, &len);
-  lua_pushvalue(L, name);
-  bool is_heard = lua_gettable(L, index) != LUA_TNIL;
-  if (is_heard) {
-    struct holt_inbox_audience *audience = check_box(L, -1, AUDIENCE_TYPE);
+/* Queue the event whose name is on top, and pop that. Returns its audience, or NULL if it has no subscriber.
+ * The table of audiences is at `index`. */
+static struct holt_inbox_audience *enqueue_named(lua_State *L, struct holt_inbox *inbox, int index,
+                                                 const struct holt_inbox_event *event) {
+  int name = lua_gettop(L);
+  struct holt_inbox_audience *audience = NULL;
+  if (lua_gettable(L, index) != LUA_TNIL) {
+    audience = check_box(L, -1, AUDIENCE_TYPE);
     if (audience->uses == 0) audience->ref = luaL_ref(L, LUA_REGISTRYINDEX);
-    event->payload = holt_buf(bytes, len);
     holt_inbox_push(inbox, audience, event);
   }
   lua_settop(L, name - 1);
+  return audience;
+}
+
+/* The same for a name and bytes on top. The caller fills in `event`, except for its payload. */
+static bool enqueue(lua_State *L, struct holt_inbox *inbox, int index, struct holt_inbox_event *event) {
+  if (lua_type(L, -1) != LUA_TSTRING) luaL_error(L, "internal error: the bytes of an event must be a string");
+  event->payload.data = (const uint8_t *)lua_tolstring(L, -1, &event->payload.len);
+  lua_pushvalue(L, -2);
+  bool is_heard = enqueue_named(L, inbox, index, event) != NULL;
+  lua_pop(L, 2);
   return is_heard;
+}
+
+static const struct holt__batch *check_batch(lua_State *L, int index) {
+  luaL_checktype(L, index, LUA_TUSERDATA);
+  bool is_batch = lua_rawlen(L, index) == sizeof(struct holt__batch) && !lua_getmetatable(L, index);
+  luaL_argcheck(L, is_batch, index, "a batch expected");
+  return lua_touserdata(L, index);
 }
 
 /* --- Calls ---------------------------------------------------------------------------------------- */
@@ -250,12 +265,46 @@ static struct holt_buf context_in(lua_State *L, int index, lua_Integer number) {
   return context;
 }
 
-/* inbox_take(inbox, { event, bytes, … }, timeout, trace contexts by number | nil, origin | origins by number)
+/* As l_take for the batch at 2, with the table of audiences at 6. Returns how many events have a subscriber.
+ */
+static lua_Integer enqueue_batch(lua_State *L, struct holt_inbox *inbox, struct holt_inbox_event *event) {
+  struct holt_buf rest = check_batch(L, 2)->events;
+  struct holt_buf name, last_name = {0};
+  struct holt_inbox_audience *audience = NULL;
+  bool has_contexts = lua_istable(L, 4);
+  lua_Integer count = 0;
+  while (holt__batch_next(&rest, &name) && holt__batch_next(&rest, &event->payload)) {
+    event->number++;
+    if (has_contexts) event->context = context_in(L, 4, event->number);
+    if (audience != NULL && name.len == last_name.len && memcmp(name.data, last_name.data, name.len) == 0) {
+      holt_inbox_push(inbox, audience, event);
+    } else {
+      lua_pushlstring(L, (const char *)name.data, name.len);
+      audience = enqueue_named(L, inbox, 6, event);
+      last_name = name;
+    }
+    count += audience != NULL;
+  }
+  return count;
+}
+
+/* batch_events(batch) -> { event, bytes, … } */
+static int l_batch_events(lua_State *L) {
+  struct holt_buf rest = check_batch(L, 1)->events, text;
+  lua_newtable(L);
+  for (lua_Integer i = 1; holt__batch_next(&rest, &text); i++) {
+    lua_pushlstring(L, (const char *)text.data, text.len);
+    lua_rawseti(L, -2, i);
+  }
+  return 1;
+}
+
+/* inbox_take(inbox, { event, bytes, … } | batch, timeout, trace contexts by number | nil, origin | origins by
+ * number)
  * -> how many events have left the queue with a subscriber, the failures | nil, the number of the first event
  * that was removed at the time-out | nil, whether a call waits for its turn */
 static int l_take(lua_State *L) {
   struct holt_inbox *inbox = check_box(L, 1, INBOX_TYPE);
-  luaL_checktype(L, 2, LUA_TTABLE);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
   struct holt_inbox_event event = {.origin = origin_at(L, 5), .kind = HOLT_INBOX_NOTIFY};
   holt_wait_check(L);
@@ -263,6 +312,7 @@ static int l_take(lua_State *L) {
   bool has_contexts = lua_istable(L, 4);
   bool has_origins = lua_istable(L, 5);
   lua_getiuservalue(L, 1, INBOX_AUDIENCES);
+  if (!lua_istable(L, 2)) return await(L, inbox, enqueue_batch(L, inbox, &event), timeout_ms);
   lua_Integer count = 0, events = (lua_Integer)lua_rawlen(L, 2) / 2;
   for (lua_Integer number = 1; number <= events; number++) {
     event.number = number;
@@ -468,6 +518,7 @@ static int l_on_failure(lua_State *L) {
 void holt__binding_inboxes(lua_State *L) {
   static const luaL_Reg functions[] = {{"inbox_new", l_inbox_new},
                                        {"inbox_take", l_take},
+                                       {"batch_events", l_batch_events},
                                        {"inbox_notify", l_notify},
                                        {"inbox_publish", l_publish},
                                        {"inbox_room", l_room},
