@@ -85,7 +85,7 @@ function M.watch_outages(node)
     end)
   end
   events.add_own(node.events, "quorum_regained", on_return)
-  if not node.cluster_settings.is_client then
+  if not node.backend.has_one_link then
     return
   end
   local outage_at = math.huge
