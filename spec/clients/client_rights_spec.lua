@@ -45,6 +45,9 @@ describe("a client with rules", function()
       for _, read in ipairs({ "get('a', { try = true })", "entry('a', { try = true })", "get_all({ 'a' }, { try = true })" }) do
         assert.equal("denied", panel:eval(("select(2, node:map(%q):%s).code"):format(name, read)))
       end
+      assert.equal("denied", panel:eval(("select(2, node:map(%q):size { try = true }).code"):format(name)))
+      local in_txn = "local map = node:map(%q) return select(2, pcall(node.txn, node, function(t) t:get_all(map, { 'a' }) end)).code"
+      assert.equal("denied", panel:eval(in_txn:format(name)))
     end
   end)
 
