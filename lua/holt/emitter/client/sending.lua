@@ -24,6 +24,7 @@ local BYTES_MAX = 16 * 1024 * 1024 -- of the batches without a reply
 local WINDOW = 4 * 1024 * 1024 -- Bytes of `notify` that the member holds for this client, counted for each subscriber.
 local KNOWN = 2 -- Seconds for which `notify` relies on a reply that has counted the subscribers of its event.
 local NAMING = 3 -- Seconds that a failed batch waits for the names of its subscribers.
+local LANDING = 0.25 -- Seconds for what a lost member has sent to arrive, before the next one sends later events.
 local TIMEOUT_MAX = 1e6 -- Seconds. A call cannot carry an endless timeout.
 local BATCH_BYTES, EVENT_COST, REPLY_TIME = requests.BATCH_BYTES, requests.EVENT_COST, requests.REPLY_TIME
 
@@ -198,6 +199,9 @@ local function send(self, batch, cost)
       reply, err = errors.fail("unreachable", "the member that has sent it has closed; it may have run", { may_have_run = true })
     end
     unsent = reply and take_reply(batch, reply)
+  end
+  if errors.has_code(err, "unreachable") then
+    core.sleep(LANDING)
   end
   self.in_flight = self.in_flight - 1
   self.changed:wake_all()
