@@ -102,6 +102,7 @@ describe("the values of the API:", function()
   it("a value has the size of its text, also if JSON cannot say it", function()
     assert.equal(#'{"a":[1,"b"]}', jsonable.size({ a = { 1, "b" } }))
     assert.equal(#'{"$type":"bytes","text":"\\\\xff"}', jsonable.size("\255"))
+    assert.equal(#'{"1":7,"3":7,"4":7}', jsonable.size({ 7, nil, 7, 7 }))
   end)
 
   it("a lease has the text of all releases, and no changed text is accepted #slow", function()

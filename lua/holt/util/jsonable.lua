@@ -156,15 +156,14 @@ function M.encode(form)
   return text
 end
 
----The bytes that a value takes as JSON text. Only a value that JSON cannot say needs its plain form for that.
+---The bytes that the plain form of a value takes as JSON text.
 ---@param value any
 ---@return integer
 function M.size(value)
-  local text = M.encode(value)
-  if text and utf8.len(text) then
-    return #text
+  if not core.json_is_exact(value) then
+    value = M.value(value)
   end
-  return #assert(M.encode(M.value(value)))
+  return #assert(M.encode(value))
 end
 
 ---@param text string From `encode`.
