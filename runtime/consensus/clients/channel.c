@@ -31,7 +31,7 @@ static void reserve(struct holt_channel *channel, size_t added_bytes) {
   channel->out_peak = 0;
 }
 
-/* Drop the bytes that the link has. */
+/* Drop the bytes that were handed to the link. */
 static void drop_sent(struct holt_channel *channel) {
   struct holt_writer *out = &channel->out;
   if (out->len > channel->out_peak) channel->out_peak = out->len;
@@ -109,17 +109,17 @@ static bool read_records(struct holt_buf records, void *arg, holt_record_cb cb) 
   return true;
 }
 
-/* The size of the batch that begins with these bytes, or of its head while they lack some of that. */
+/* The size of the batch that begins with these bytes. If its head is incomplete: the size of a head. */
 static uint64_t batch_bytes(struct holt_buf bytes) {
   return bytes.len < BATCH_HEAD ? BATCH_HEAD : BATCH_HEAD + (uint64_t)holt_get_u32(bytes.data);
 }
 
-/* Add a piece to the batch that has come in part. Each growth copies the buffer, so it grows to the size of
- * the batch as soon as the sender has paid for a share of that. */
+/* Add a piece to an incomplete batch. Each growth copies the buffer, so it grows to its final size in one
+ * step. That step waits until a part of the bytes has arrived, so that a head alone reserves no memory. */
 static void gather(struct holt_writer *in, struct holt_buf piece, size_t whole) {
-  enum { PAID_SHARE = 64 };
+  enum { GROWTH_FACTOR_MAX = 64 };
   size_t wanted_bytes = whole < RESERVED_BYTES_MAX ? whole : RESERVED_BYTES_MAX;
-  if (in->cap < wanted_bytes && in->len + piece.len >= wanted_bytes / PAID_SHARE)
+  if (in->cap < wanted_bytes && in->len + piece.len >= wanted_bytes / GROWTH_FACTOR_MAX)
     holt_writer_enlarge(in, wanted_bytes - in->len);
   holt_write_bytes(in, piece.data, piece.len);
 }

@@ -163,7 +163,8 @@ static void remove_large(struct holt_collections *c, struct holt_object *object,
 void holt__items_rehash(struct holt_collections *c, struct holt_object *object, int side,
                         const struct holt_item *old, struct holt_item *now) {
   bool has_large = is_large(old) || is_large(now);
-  if (!has_large && old && now && now->value_len >= PAIRED_BYTES) {
+  bool is_update = old && now;
+  if (is_update && !has_large && now->value_len >= PAIRED_BYTES) {
     uint64_t hashes[2] = {item_seed(object, side, old), item_seed(object, side, now)};
     holt_hash_pair(hashes, bytes_of(old), bytes_of(now));
     object->items_hash += hashes[1] - hashes[0];
