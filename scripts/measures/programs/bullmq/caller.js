@@ -6,7 +6,7 @@ const { readdirSync, readFileSync } = require("node:fs");
 
 const [count, system, port] = process.argv.slice(2);
 const COUNT = Number(count);
-const WARM_UP = COUNT; // Operations before the measured ones, for the compiler of V8.
+const WARM_UP = 4 * COUNT; // Operations before the measured ones. V8 needs about 4,000 to finish compiling either library.
 const ORDER = {
   customer: "Ada Lovelace",
   items: Array.from({ length: 10 }, (_, i) => ({ sku: `item-${i}`, count: i + 1, price: 9.95 })),
@@ -28,8 +28,8 @@ function tell(operation, costs) {
   }
 }
 
-async function measureCalls(call) {
-  for (let i = 0; i < WARM_UP; i++) await call(i);
+async function measureCalls(call, warmUp = WARM_UP) {
+  for (let i = 0; i < warmUp; i++) await call(i);
   const before = usage();
   for (let i = 0; i < COUNT; i++) await call(i);
   return costsSince(before);
@@ -80,6 +80,6 @@ function withBullmq() {
   tell("put", put);
   tell("work", work);
   tell("job", { server_cpu: put.server_cpu + work.server_cpu });
-  if (client.setEntry) tell("entry", { server_cpu: (await measureCalls(client.setEntry)).server_cpu });
+  if (client.setEntry) tell("entry", { server_cpu: (await measureCalls(client.setEntry, COUNT)).server_cpu });
   await client.close();
 })();
