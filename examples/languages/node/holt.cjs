@@ -420,6 +420,7 @@ var Host = class {
   /** @type {string[]} Requests go to the first. One that fails becomes the last. */
   addresses = [];
   #name;
+  #isAddress;
   #hasFailed = false;
   // An address has failed since the last lookup.
   /** @type {Promise<void> | undefined} All requests share the lookup that is in flight. */
@@ -437,13 +438,14 @@ var Host = class {
     this.transport = parsed.protocol === "http:" ? import_node_http2.default : import_node_https.default;
     this.agent = this.transport === import_node_http2.default ? new import_node_http2.default.Agent(options) : new import_node_https.default.Agent({ ...options, ca: ca ? (0, import_node_fs.readFileSync)(ca) : void 0 });
     this.#name = this.root.hostname ?? "";
+    this.#isAddress = (0, import_node_net.isIP)(this.#name) !== 0;
   }
   /**
    * The address for the next attempt. The name is resolved after a failure, and when no connection is idle.
    * @param {Set<string>} tried @param {number} seconds
    */
   async choose(tried, seconds) {
-    if ((0, import_node_net.isIP)(this.#name)) return this.#name;
+    if (this.#isAddress) return this.#name;
     try {
       if (this.#hasFailed || !this.#hasIdleConnection()) await this.#resolveWithin(seconds);
     } catch (error) {
@@ -569,8 +571,8 @@ function carrierOf(context) {
   return TRACESTATE.test(tracestate) ? { traceparent, tracestate } : { traceparent };
 }
 function commonContext(contexts) {
-  const traceIds = new Set(contexts.map((context) => context?.getValue(SPAN_KEY)?.spanContext().traceId));
-  if (traceIds.size > 1) return UNTRACED;
+  const traceIds = contexts.map((context) => context?.getValue(SPAN_KEY)?.spanContext().traceId);
+  if (traceIds.some((id) => id !== traceIds[0])) return UNTRACED;
   return contexts[0] ?? UNTRACED;
 }
 function parseCarrier({ traceparent = "", tracestate }) {
@@ -966,7 +968,11 @@ function convert(name, value) {
   if (Number.isNaN(value.getTime())) throw new HoltError("invalid", `\`${name}\` is an invalid Date`);
   return value.getTime() / 1e3;
 }
-var apiFields = (fields) => Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, convert(name, value)]));
+function apiFields(fields) {
+  const converted = { ...fields };
+  for (const name of Object.keys(converted)) converted[name] = convert(name, converted[name]);
+  return converted;
+}
 
 // src/declaration.mjs
 var import_node_os = require("node:os");
@@ -1502,6 +1508,7 @@ var Host = class {
   /** @type {string[]} Requests go to the first. One that fails becomes the last. */
   addresses = [];
   #name;
+  #isAddress;
   #hasFailed = false;
   // An address has failed since the last lookup.
   /** @type {Promise<void> | undefined} All requests share the lookup that is in flight. */
@@ -1519,13 +1526,14 @@ var Host = class {
     this.transport = parsed.protocol === "http:" ? import_node_http2.default : import_node_https.default;
     this.agent = this.transport === import_node_http2.default ? new import_node_http2.default.Agent(options) : new import_node_https.default.Agent({ ...options, ca: ca ? (0, import_node_fs.readFileSync)(ca) : void 0 });
     this.#name = this.root.hostname ?? "";
+    this.#isAddress = (0, import_node_net.isIP)(this.#name) !== 0;
   }
   /**
    * The address for the next attempt. The name is resolved after a failure, and when no connection is idle.
    * @param {Set<string>} tried @param {number} seconds
    */
   async choose(tried, seconds) {
-    if ((0, import_node_net.isIP)(this.#name)) return this.#name;
+    if (this.#isAddress) return this.#name;
     try {
       if (this.#hasFailed || !this.#hasIdleConnection()) await this.#resolveWithin(seconds);
     } catch (error) {
@@ -2556,10 +2564,13 @@ var Queue = class {
   }
   /** Each job has the context of its own put. The request joins a trace only if all its jobs belong to that trace. @type {Send} */
   #put = async (calls) => {
-    for (const declaration of new Set(calls.map((call) => call.declaration))) await declaration?.store(this.client._members);
-    const jobs = calls.flatMap((call) => call.jobs);
+    const jobs = [];
+    for (const call of calls) jobs.push(...call.jobs);
+    for (const declaration of new Set(calls.map((call) => call.declaration))) {
+      if (declaration?.isDue) await declaration.store(this.client._members);
+    }
     const contexts = jobs.map((job) => job.context);
-    const body = `{"jobs":[${jobs.map((job) => job.text)}]}`;
+    const body = `{"jobs":[${jobs.map((job) => job.text).join(",")}]}`;
     const tracedBody = contexts.some(Boolean) ? `{"jobs":[${jobs.map((job) => job.traced)}]}` : body;
     const outgoing = { method: "POST", path: `${this.#path}/jobs`, body, tracedBody };
     const { text, answer } = await this.client._members.send(outgoing, { once: true, context: commonContext(contexts) });

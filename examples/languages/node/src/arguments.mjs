@@ -42,4 +42,8 @@ function convert(name, value) {
 }
 
 /** The fields of a request about jobs or runs. @param {Record<string, any>} fields @returns {Record<string, any>} */
-export const apiFields = (fields) => Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, convert(name, value)]));
+export function apiFields(fields) {
+  const converted = { ...fields };
+  for (const name of Object.keys(converted)) converted[name] = convert(name, converted[name]);
+  return converted;
+}

@@ -13,6 +13,7 @@ export class Host {
   /** @type {string[]} Requests go to the first. One that fails becomes the last. */
   addresses = [];
   #name;
+  #isAddress;
   #hasFailed = false; // An address has failed since the last lookup.
   /** @type {Promise<void> | undefined} All requests share the lookup that is in flight. */
   #lookup;
@@ -30,6 +31,7 @@ export class Host {
     this.transport = parsed.protocol === "http:" ? http : https;
     this.agent = this.transport === http ? new http.Agent(options) : new https.Agent({ ...options, ca: ca ? readFileSync(ca) : undefined });
     this.#name = this.root.hostname ?? "";
+    this.#isAddress = isIP(this.#name) !== 0;
   }
 
   /**
@@ -37,7 +39,7 @@ export class Host {
    * @param {Set<string>} tried @param {number} seconds
    */
   async choose(tried, seconds) {
-    if (isIP(this.#name)) return this.#name;
+    if (this.#isAddress) return this.#name;
     try {
       if (this.#hasFailed || !this.#hasIdleConnection()) await this.#resolveWithin(seconds);
     } catch (error) {

@@ -294,10 +294,13 @@ export class Queue {
 
   /** Each job has the context of its own put. The request joins a trace only if all its jobs belong to that trace. @type {Send} */
   #put = async (calls) => {
-    for (const declaration of new Set(calls.map((call) => call.declaration))) await declaration?.store(this.client._members);
-    const jobs = calls.flatMap((call) => call.jobs);
+    const jobs = []; // In V8, `flatMap` takes many times as long as this loop.
+    for (const call of calls) jobs.push(...call.jobs);
+    for (const declaration of new Set(calls.map((call) => call.declaration))) {
+      if (declaration?.isDue) await declaration.store(this.client._members);
+    }
     const contexts = jobs.map((job) => job.context);
-    const body = `{"jobs":[${jobs.map((job) => job.text)}]}`;
+    const body = `{"jobs":[${jobs.map((job) => job.text).join(",")}]}`;
     const tracedBody = contexts.some(Boolean) ? `{"jobs":[${jobs.map((job) => job.traced)}]}` : body;
     const outgoing = { method: "POST", path: `${this.#path}/jobs`, body, tracedBody };
     const { text, answer } = await this.client._members.send(outgoing, { once: true, context: commonContext(contexts) });

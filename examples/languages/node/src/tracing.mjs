@@ -72,8 +72,8 @@ export function carrierOf(context) {
 
 /** The first of the contexts if all belong to one trace, or else UNTRACED. @param {(Context | undefined)[]} contexts */
 export function commonContext(contexts) {
-  const traceIds = new Set(contexts.map((context) => context?.getValue(SPAN_KEY)?.spanContext().traceId));
-  if (traceIds.size > 1) return UNTRACED;
+  const traceIds = contexts.map((context) => context?.getValue(SPAN_KEY)?.spanContext().traceId);
+  if (traceIds.some((id) => id !== traceIds[0])) return UNTRACED;
   return contexts[0] ?? UNTRACED;
 }
 
