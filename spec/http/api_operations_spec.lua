@@ -2,6 +2,7 @@
 -- Tags: http sample=4
 local api = require("holt.api")
 local cluster = require("spec.helper.cluster")
+local core = require("holt.core")
 local holt = require("holt")
 local lists = require("holt.util.lists")
 local test = require("holt.test")
@@ -134,9 +135,12 @@ for _, place in ipairs { "member", "client" } do
       end)
 
       it("gives the jobs back if its caller has left", function()
-        local caller = { watch = function(leave) leave() end }
-        assert.same({}, api.run(node, api.by_name.job_ack, { name = "mail", leases = { lease }, reserve = {} }, caller).jobs)
-        assert.is_nil(queue:get("a"))
+        local stream = assert(core.connect(url:match("//(.*)")))
+        local body = holt.json.encode { leases = { lease }, reserve = { count = 1 } }
+        local head = "POST /v1/queues/mail/ack HTTP/1.1\r\nHost: h\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n\r\n"
+        assert(stream:write(head:format(secret_of("admin"), #body) .. body))
+        stream:close()
+        test.wait_until(function() return not queue:get("a") end)
         assert_untouched("b")
       end)
     end)
@@ -631,7 +635,7 @@ describe("a request with a key", function()
   cluster.guard(before_each, after_each)
 
   it("leaves no task behind if its answer is too large to be kept", function()
-    local node, core = cluster.start(1, { max_entry_bytes = 4096 })[1], require("holt.core")
+    local node = cluster.start(1, { max_entry_bytes = 4096 })[1]
     node:serve("large", function() return ("x"):rep(8192) end)
     local function call()
       return api.run(node, api.by_name.call_send, { subject = "large" }, { key = "k", fingerprint = "f" })

@@ -29,6 +29,7 @@ local HEALTH_CHECK = 1 -- seconds between two checks during a wait
 ---@field wait_max? number
 ---@field is_gone? fun(): boolean Of a caller whose leaving has no notice.
 ---@field watch? fun(leave: function, caller: any): table Calls `leave` when the caller has gone, until the result is closed.
+---@field has_left? fun(caller: any): boolean Whether `watch` would call `leave` now.
 
 ---@class holt.api.Call
 ---@field node holt.Node
@@ -311,13 +312,11 @@ function Call:wait(seconds, f)
   return result
 end
 
----Set `has_left` if the caller leaves, until the result is closed.
----@return table|nil
-function Call:watch_caller()
-  local watch = self.caller.watch
-  return watch and watch(function()
-    self.has_left = true
-  end, self.caller)
+---Whether the caller has left by now. A call that does not use `wait` asks this before it hands anything out.
+---@return boolean
+function Call:has_caller_left()
+  local has_left = self.caller.has_left
+  return has_left ~= nil and has_left(self.caller)
 end
 
 ---Run `f`, and cancel it once the command that has asked with `needs_caller` has gone.

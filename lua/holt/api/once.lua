@@ -16,6 +16,7 @@ local jsonable = require("holt.util.jsonable")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local schema = require("holt.api.schema")
+local txn = require("holt.objects.txn")
 local txn_objects = require("holt.objects.txn.objects")
 local uuid = require("holt.uuid")
 
@@ -88,6 +89,38 @@ local function write_record(call, t, answer, field)
   end
 end
 
+---@param t any
+---@param call holt.api.Call
+---@param records any The caller opens this map, outside the transaction.
+---@param answer table
+---@param body fun(t: holt.Txn): string?
+---@return holt.Txn t
+local function write_once(t, call, records, answer, body)
+  local key = call.caller.key
+  if key then
+    t:expect(records, key, false)
+  end
+  local field = body(t)
+  if key then
+    write_record(call, t, answer, field)
+  end
+  return t
+end
+
+---Raises REPEATED if a transaction has failed because the request has a record.
+---@param call holt.api.Call
+---@param err any
+---@return boolean is_worth_retry The transaction may have met a record that has expired since.
+local function check_repeat(call, err)
+  local key = call.caller.key
+  if not key or err.code ~= "contended" then
+    return false
+  elseif must(records_of(call):entry(key)) then
+    error(REPEATED, 0)
+  end
+  return true
+end
+
 ---Run a transaction on one object, with the record of the request if it has a key.
 ---@param call holt.api.Call
 ---@param handle any
@@ -97,26 +130,36 @@ end
 ---@return holt.Txn|nil committed
 ---@return holt.Error? err
 function M.commit(call, handle, answer, body, is_second)
-  local key = call.caller.key
-  local records = key and records_of(call)
+  local records = call.caller.key and records_of(call)
   local ok, result = call.node:txn(function(t)
-    if key then
-      t:expect(records, key, false)
-    end
-    local field = body(t)
-    if key then
-      write_record(call, t, answer, field)
-    end
-    return t
+    return write_once(t, call, records, answer, body)
   end, { timeout = call.timeout or handle.timeout, optimistic = true })
   if ok then
     return result
-  elseif key and result.code == "contended" and must(records:entry(key)) then
-    error(REPEATED, 0)
-  elseif key and result.code == "contended" and not is_second then
+  elseif check_repeat(call, result) and not is_second then
     return M.commit(call, handle, answer, body, true)
   end
   return nil, result
+end
+
+---Like `commit`, but cheaper, for a body that always writes and never reads.
+---@param call holt.api.Call
+---@param handle any
+---@param answer table
+---@param body fun(t: holt.Txn): string?
+---@return holt.Txn|nil committed
+---@return holt.Error? err
+function M.write(call, handle, answer, body)
+  local records = call.caller.key and records_of(call)
+  local outcome, err, t = txn.write(call.node, call.timeout or handle.timeout, write_once, call, records, answer, body)
+  if outcome == "committed" then
+    return t
+  elseif outcome == "again" then
+    return M.commit(call, handle, answer, body)
+  elseif check_repeat(call, err) then
+    return M.commit(call, handle, answer, body, true)
+  end
+  return nil, err
 end
 
 ---Like `commit`, for a request with a key whose transaction has the writes of other requests too.

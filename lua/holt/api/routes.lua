@@ -169,6 +169,12 @@ local function is_outdated(caller)
   return caller.token ~= nil and door.find_token(caller.secret) ~= caller.token
 end
 
+---@param caller holt.api.HttpCaller
+---@return boolean
+local function has_left(caller)
+  return caller.door.is_draining or caller.connection:has_departed() or is_outdated(caller)
+end
+
 ---@param leave function
 ---@param caller holt.api.HttpCaller
 ---@return holt.Guard
@@ -197,7 +203,7 @@ end
 ---@return holt.api.HttpCaller
 local function caller_of(door, operation, request, connection)
   local token, secret = admit(door, operation, request)
-  local caller = { door = door, connection = connection, token = token, secret = secret, watch = watch,
+  local caller = { door = door, connection = connection, token = token, secret = secret, watch = watch, has_left = has_left,
     run_max = door.settings.handler_timeout, wait_max = door.settings.handler_timeout * 2 / 3 }
   if token then
     function caller.may(right, name)

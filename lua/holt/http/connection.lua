@@ -210,6 +210,13 @@ function Connection:watch_departure(f)
   return self.watcher
 end
 
+---Whether the client has closed its end. Unlike `watch_departure`, this needs no task.
+---@return boolean
+function Connection:has_departed()
+  local _, _, _, has_ended = self.stream:state()
+  return has_ended
+end
+
 ---What a route returns, with a function, to take the connection over.
 Connection.TAKE_OVER = {}
 

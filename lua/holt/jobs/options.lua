@@ -151,6 +151,14 @@ function M.learn(queue, will_restore)
   return figures
 end
 
+---Whether the handle is known to have the stored options. This costs far less than `learn`, which gathers all figures of the queue.
+---@param queue holt.Queue
+---@return boolean
+function M.is_current(queue)
+  local stamp = core.queue_stamp(queue[1])
+  return stamp ~= nil and stamp == queue.settings.stamp
+end
+
 --- Storing ------------------------------------------------------------------------------------------------------------
 
 ---@param queue holt.Queue

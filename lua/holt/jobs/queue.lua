@@ -244,7 +244,9 @@ end
 ---@param self holt.Queue
 function Queue.internal.refresh(self)
   self.has_dead, self.others, self.doubts = nil, nil, {}
-  queue_options.learn(self)
+  if not queue_options.is_current(self) then
+    queue_options.learn(self)
+  end
 end
 
 Queue.pop = pop.pop

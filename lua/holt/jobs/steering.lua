@@ -76,7 +76,7 @@ end
 ---@param self holt.Queue
 ---@return string|nil
 function M.find_dead_letter_queue(self)
-  if not has_learnt(self) then
+  if not (queue_options.is_current(self) or has_learnt(self)) then
     queue_options.learn(self)
   end
   return dead_of_policy(self)

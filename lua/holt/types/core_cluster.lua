@@ -636,6 +636,11 @@ function core.reserve_answer(box, answer, class, queue, visibility, asked, finis
 ---@return integer? rate Jobs in a thousand seconds, or 0; nil: the queue has no stored options.
 function core.queue_supply(box, is_pop) end
 
+---The stamp of a queue's stored options. It never waits.
+---@param box holt.Box
+---@return integer|nil stamp Nil if this node does not hold the queue.
+function core.queue_stamp(box) end
+
 ---The loop renews one lease at a time, also while Lua computes.
 ---@class holt.Renewal
 local Renewal = {}

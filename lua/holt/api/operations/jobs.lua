@@ -96,7 +96,7 @@ local function put(call, request)
     end
     duplicates[i] = false
   end
-  must(once.commit(call, queue, { ids = ids, duplicates = duplicates }, function(t)
+  must(once.write(call, queue, { ids = ids, duplicates = duplicates }, function(t)
     local bare = { remember = 0 } -- The jobs that have only a body share these options.
     for i = 1, #given do
       local job, opts = given[i], bare
@@ -155,16 +155,17 @@ end
 ---@param call holt.api.Call
 ---@param queue any
 ---@param taken any[]
+---@param has_left? boolean
 ---@return table answer
 ---@return string? denied The dead letter queue to which the caller lacks the right.
-local function deliver(call, queue, taken)
+local function deliver(call, queue, taken, has_left)
   local dead = queue.internal.dead_letter_queue(queue)
   local is_denied = dead and not call:may_reach("dead_letters", dead)
   local list, is_kept, are_exact = {}, nil, true
   for i = 1, #taken do
     local job = taken[i]
     is_kept = job.is_kept or is_kept
-    if call.has_left or is_denied then
+    if has_left or is_denied then
       job:give_back()
     else
       local shown, is_job_exact = hand_out(job)
@@ -195,7 +196,7 @@ local function reserve(call, request)
     return (must(leased, err))
   end)
   call:keep_handle()
-  local answer, denied = deliver(call, queue, taken or {})
+  local answer, denied = deliver(call, queue, taken or {}, call.has_left)
   call:reach("dead_letters", denied) -- The options may have changed during the wait.
   return answer
 end
@@ -286,7 +287,7 @@ local function finish(call, request, step, argument)
         table.insert(answer.lost, leases[i])
       end
     end
-    local committed, err = once.commit(call, queue, answer, function(t)
+    local committed, err = once.write(call, queue, answer, function(t)
       for i = 1, #leases do
         if held[i] then
           t[step](t, held[i], is_computed and argument(i) or argument)
@@ -320,7 +321,7 @@ local function acknowledge(call, request)
       table.insert(lost, leases[settled])
     end
   end
-  must(once.commit(call, queue, {}, function(t)
+  must(once.write(call, queue, {}, function(t)
     local draft, place = txn_objects.enter(t --[[@as holt.TxnRun]], queue, "ack", txn_objects.QUEUE)
     for i = 1, #leases do
       draft:operate(place, ACK, on_result, nil, numbers[i], fences[i])
@@ -362,11 +363,10 @@ local function ack_and_reserve(call, request)
   if not pending then
     return { lost = ack(call, request).lost, jobs = {} }
   end
-  local _ <close> = call:watch_caller()
   local lost = ack(call, request).lost
-  local answer = deliver(call, queue, pending:take())
+  local taken = pending:take()
+  local answer = deliver(call, queue, taken, call:has_caller_left())
   answer.lost = lost
-  call.has_left = false -- No reserve was canceled, so the handle need not outlast the call.
   return answer
 end
 

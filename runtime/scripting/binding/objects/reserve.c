@@ -235,9 +235,23 @@ static int l_queue_supply(lua_State *L) {
   return 3;
 }
 
+/* queue_stamp(box) -> the stamp of the stored options | nil if this node cannot tell it at once */
+static int l_queue_stamp(lua_State *L) {
+  struct lua_object *handle = holt__check_object(L, 1);
+  luaL_argcheck(L, handle->kind == HOLT_KIND_QUEUE, 1, "not a queue");
+  struct holt_object *queue;
+  struct holt_err err;
+  if (holt__object_find(handle, &queue, &err) != 0 || queue == NULL) return 0;
+  struct holt_queue_options stored;
+  holt_queue_options(queue, &stored);
+  lua_pushinteger(L, (lua_Integer)stored.stamp);
+  return 1;
+}
+
 void holt__binding_reserves(lua_State *L) {
   static const luaL_Reg functions[] = {{"queue_reserve", l_queue_reserve},
                                        {"queue_supply", l_queue_supply},
+                                       {"queue_stamp", l_queue_stamp},
                                        {"reserve_terms", l_reserve_terms},
                                        {NULL, NULL}};
   holt__object_functions(L, functions);
