@@ -199,29 +199,38 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
   return handled, failures
 end
 
----Publish to these nodes.
----@param self holt.SharedEmitter
----@param receivers holt.Receivers
----@param event string
----@param bytes string
----@param is_nested? boolean A subscriber publishes it.
----@param deadline? number
----@return string[] handled
----@return holt.PublishFailure[]? failures
+---For a client: publish to these nodes.
+---@type fun(self: any, receivers: holt.Receivers, event: string, bytes: string, is_nested?: boolean, deadline?: number): string[], table?
 function M.publish_to(self, receivers, event, bytes, is_nested, deadline)
+  local fields = { self.name, event, bytes, true, true }
+  fields[6] = is_nested
+  local may_skip = self._skips_absent and not self._detector.is_quiet
+  local absent = may_skip and self._detector:find_absent(receivers.others, self._absence_max) or nil
+  return publish_to_all(self, receivers, fields, #event + #bytes + EVENT_COST, absent, deadline)
+end
+
+---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
+function M.publish(self, event, bytes)
+  local skips_absent = self._skips_absent
+  local time_left = skips_absent and caller_time_left() or self._time_limit
+  local deadline = time_left and core.now() + time_left or nil
+  local receivers, problem = receivers_of(self, event)
+  if not receivers then
+    return nil, problem
+  end
   local fields, size, only = { self.name, event, bytes, true, true }, #event + #bytes + EVENT_COST, receivers[1]
-  if is_nested then
+  if note_publish(callers) then
     fields[6] = true
   end
   local absent
-  if self._skips_absent and not self._detector.is_quiet then
+  if skips_absent and not self._detector.is_quiet then
     absent = self._detector:find_absent(receivers.others, self._absence_max)
   end
-  local queue = #receivers == 1 and not self._client and only.send_queue
+  local queue = #receivers == 1 and only.send_queue
   local is_own_only = receivers.own and #receivers == 1 and not self.inbox.has_had_serial
   local is_direct = is_own_only or (queue and queue:can_publish(size))
   if absent or deadline or not is_direct then
-    return publish_to_all(self, receivers, fields, size, absent, deadline)
+    return M.results(publish_to_all(self, receivers, fields, size, absent, deadline))
   end
   -- For one node this task makes the call itself, at three quarters of the cost.
   local is_heard, err
@@ -230,27 +239,14 @@ function M.publish_to(self, receivers, event, bytes, is_nested, deadline)
   else
     is_heard, err = self.inbox:publish(event, bytes, nil, fields[6])
   end
+  local handled = is_heard and { only.name } or {}
   if is_heard then
     self.sent = self.sent + 1
   end
-  return is_heard and { only.name } or {}, err and { { name = only.name, is_heard = is_heard, err = err } }
-end
-
----When a `publish` of the running task must return, if that is before its timeout.
----@type fun(self: holt.SharedEmitter): number|nil
-function M.deadline_of(self)
-  local time_left = self._skips_absent and caller_time_left() or self._time_limit
-  return time_left and core.now() + time_left or nil
-end
-
----@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
-function M.publish(self, event, bytes)
-  local deadline = M.deadline_of(self)
-  local receivers, problem = receivers_of(self, event)
-  if not receivers then
-    return nil, problem
+  if err then
+    return M.results(handled, { { name = only.name, is_heard = is_heard, err = err } })
   end
-  return M.results(M.publish_to(self, receivers, event, bytes, note_publish(callers), deadline))
+  return handled, {}, nil
 end
 
 return M

@@ -332,7 +332,8 @@ end
 
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
 function M.publish(self, event, bytes)
-  local deadline = sending.deadline_of(self)
+  local time_left = self._skips_absent and core.caller_time_left() or self._time_limit
+  local deadline = time_left and core.now() + time_left or nil
   local is_nested = core.note_publish(branches.callers) or nil
   local batch, err = add(self, "publish", event, bytes, deadline)
   if not batch then
