@@ -116,18 +116,46 @@ describe("a client's read", function()
     end).failure)
   end)
 
-  it("in a transaction fails without a quorum, and a body that reads nothing is not sent", function()
+  it("in a transaction fails without a quorum, also if the body reads nothing", function()
     assert.is_nil(test.sim.run(options(3), function(s)
       local _, member = serve_by_follower(s)
       s:eval("c1", "assert(node:txn(function(t) t:set(map, 'k', 1) end))")
       s:cut(member)
       s:heal(member, "c1")
-      for _, body in ipairs { "t:get_all(map, { 'k' })", "pcall(t.get, t, map, 'k')", "t:set(map, 'k', 2)", "t:abort('no')", "" } do
+      for _, body in ipairs { "t:get_all(map, { 'k' })", "pcall(t.get, t, map, 'k')", "t:abort('no')", "error('no')", "" } do
         local call = ("local _, err = node:txn(function(t) %s end, { timeout = 0.2 }) return { err.code, err.outcome ~= nil }"):format(body)
         assert.same({ "timeout", false }, s:eval("c1", call), body)
       end
       s:heal()
       assert.equal(1, s:eval("c1", "map:get('k', { timeout = 30 })"))
+    end).failure)
+  end)
+
+  it("in a transaction does not begin while the client knows no leader", function()
+    assert.is_nil(test.sim.run(options(3), function(s)
+      s:ready()
+      s:cut("n1")
+      s:cut("n2")
+      s:run(30)
+      local call = "local _, err = node:txn(function(t) rawset(_G, 'has_run', true) t:set(map, 'k', 1) end) return err.code"
+      assert.equal("no_quorum", s:eval("c1", call))
+      assert.is_nil(s:eval("c1", "rawget(_G, 'has_run')"))
+    end).failure)
+  end)
+
+  it("is not needed by a transaction that only writes, which no later write of its client overtakes", function()
+    assert.is_nil(test.sim.run(options(3), function(s)
+      s:ready()
+      s:eval("c1", "assert(node:txn(function(t) t:set(map, 'k', 0) end))")
+      s:delay(0.1, "c1")
+      assert.equal(2, s:eval("c1", [[
+        local latest = 1
+        local saving = holt.go(node.txn, node, function(t) t:set(map, "k", latest) end)
+        holt.sleep(0.01)
+        latest = 2
+        assert(map:set("k", latest))
+        assert(saving:join())
+        return map:get("k")]]))
     end).failure)
   end)
 

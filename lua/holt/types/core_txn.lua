@@ -8,6 +8,11 @@ local core = {}
 ---@return holt.Draft
 function core.draft_new() end
 
+---Whether this node knows a leader. A client knows none while no member serves it.
+---@param node holt.Node
+---@return boolean
+function core.cluster_has_leader(node) end
+
 ---At a client: a lookup whose reply has this form. There is no question for too many keys, or for a member of 0.9.0.
 ---@param box holt.Box
 ---@param form "items"|"figures"|"page"

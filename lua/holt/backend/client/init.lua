@@ -9,6 +9,29 @@ local registry = require("holt.objects.registry")
 local snapshots = require("holt.backend.client.snapshot")
 local targets = require("holt.backend.client.target")
 
+local NEEDS_ENTRY = { writes = true, checks = true }
+
+---Run the body of a transaction once. If it has read nothing, no question has carried its barrier. A draft is then sent at once, since
+---a later write of this client would overtake it during a barrier. Any other result waits for the barrier, and so needs a quorum too.
+---@param series holt.Series
+---@return string|nil state
+---@return holt.Error? err
+local function attempt(series, ...)
+  local results, err = snapshots.attempt(series, ...)
+  if not results then
+    return nil, err
+  end
+  local state = results[1]
+  if series.needs_barrier and not NEEDS_ENTRY[state] then
+    local ok, problem = core.cluster_wait(series.node, "barrier", math.max(0, series.deadline - core.now()))
+    if not ok then
+      return nil, problem
+    end
+  end
+  series.needs_barrier = nil
+  return state
+end
+
 ---@type holt.Backend
 return {
   may_lead = false,
@@ -34,17 +57,7 @@ return {
   await_state = function()
     return true
   end,
-  attempt = function(series, ...)
-    local results, err = snapshots.attempt(series, ...)
-    if results and series.needs_barrier then -- The body has asked no question.
-      local ok, problem = core.cluster_wait(series.node, "barrier", math.max(0, series.deadline - core.now()))
-      if not ok then
-        return nil, problem
-      end
-      series.needs_barrier = nil
-    end
-    return results and results[1], err
-  end,
+  attempt = attempt,
   get = reads.get,
   prefetch_items = reads.prefetch_items,
   with_keys = reads.with_keys,

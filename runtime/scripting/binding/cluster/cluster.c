@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "consensus/clients/clients.h"
+#include "consensus/cluster/backend.h"
 #include "consensus/cluster/proxy.h"
 #include "objects/collections/catalog.h"
 #include "scripting/binding/base/types.h"
@@ -162,6 +163,13 @@ static int l_time(lua_State *L) {
 static int l_is_leader(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
   lua_pushboolean(L, cluster != NULL && holt_cluster_is_leader(cluster));
+  return 1;
+}
+
+/* cluster_has_leader(node) */
+static int l_has_leader(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  lua_pushboolean(L, cluster != NULL && holt_cluster_has_leader(cluster));
   return 1;
 }
 
@@ -325,6 +333,7 @@ void holt__binding_cluster(lua_State *L) {
                                        {"cluster_announce_stop", l_announce_stop},
                                        {"cluster_is_needed", l_is_needed},
                                        {"cluster_has_state", l_has_state},
+                                       {"cluster_has_leader", l_has_leader},
                                        {"cluster_member", l_member},
                                        {"cluster_id", l_id},
                                        {"cluster_self", l_self},
