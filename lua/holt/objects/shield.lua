@@ -6,7 +6,7 @@ local core = require("holt.core")
 ---@field take fun(): ...
 ---@field give_back fun(...)
 ---@field hurry? fun()
----@field state "awaited"|"told"|"abandoned" What has become of the caller.
+---@field state "awaited"|"told"|"abandoned" The caller waits, has got the results, or was canceled.
 ---@field results? table
 local Shield = {}
 

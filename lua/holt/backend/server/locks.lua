@@ -1,7 +1,8 @@
 --- Clients wait at their member for a lock. Only the first of them takes a ticket in the log, where it waits among the members
 -- and their first clients. The other side is holt.backend.client.lock.
 --
--- The first client always gets a turn at once, so that *lone turn* is only noted. The second client makes the wait queue.
+-- The first request for a lock always gets a turn at once. The member only records this *lone turn*, and makes the wait queue when a
+-- second request comes.
 -- @module holt.backend.server.locks
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -50,10 +51,13 @@ local function end_lone_turn(node, name)
   node._lone_turns[name] = nil
 end
 
--- A client has gone.
+-- Remove the lone turns of a client that has gone.
 local function end_lone_turns(own)
+  if own.count == 0 then
+    return
+  end
   local node = own.asker.node
-  for name, turn in pairs(own.count > 0 and node._lone_turns or {}) do
+  for name, turn in pairs(node._lone_turns) do
     if turn.asker == own.asker then
       end_lone_turn(node, name)
     end
