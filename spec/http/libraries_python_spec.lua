@@ -37,7 +37,7 @@ describe("the library for Python", function()
     { "lost_places", "warns again and again of handlers that outlast their jobs, with their stacks" },
     { "slow_link", "keeps a lease while a body and a result travel for longer than it lasts #slow" },
     { "interrupted_put", "puts again after Ctrl-C at any place of a put" },
-    { "resting_thread", "keeps one thread for puts in a row, not in a forked child, and lets it end" },
+    { "resting_thread", "keeps one thread for puts in a row, and ends it before a fork or after a pause" },
     { "nested_put", "puts from a signal handler at any place of another put" },
     { "inner_exit", "fails a job whose inner task exits, and goes on" },
     { "wordless_error", "fails a job whose error cannot be printed" },

@@ -40,6 +40,7 @@ def resting_thread():
     _threads._REST = 0.01
     if (child := os.fork()) == 0:
         os._exit(0 if queue.put(20, id="child") == "child" else 1)
+    assert threading.active_count() == 1  # Otherwise Python 3.12 warns of the fork.
     assert os.waitpid(child, 0)[1] == 0
     for n in range(21, 40):  # Some of these meet the thread as it ends.
         queue.put(n)

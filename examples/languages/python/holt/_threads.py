@@ -6,14 +6,23 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from queue import Empty, SimpleQueue
+from typing import NamedTuple
 
 Task = Callable[[], object]
+_Inbox = SimpleQueue[Task | None]  # None ends the thread.
 
-_REST = 1.0  # Seconds for which a thread of `start_surely` waits for another task.
+_REST = 1.0  # Seconds for which a thread of `start_surely` rests, that is, waits for another task.
+_JOIN_MAX = 1.0  # Seconds for which a fork waits for the end of a resting thread.
+
+
+class _Resting(NamedTuple):
+    thread: threading.Thread
+    inbox: _Inbox
+
 
 _loops: dict[int, asyncio.AbstractEventLoop] = {}  # By process, because of fork.
 _spares: dict[int, SimpleQueue[Task]] = {}
-_resting: dict[int, list[SimpleQueue[Task]]] = {}  # The inboxes of the threads that wait so.
+_resting: dict[int, list[_Resting]] = {}
 
 
 def start(target: Task) -> None:
@@ -48,19 +57,34 @@ def keep_spare() -> None:
         start(serve)
 
 
-def _serve_and_rest(inbox: SimpleQueue[Task], resting: list[SimpleQueue[Task]]) -> None:
+def _serve_and_rest(inbox: _Inbox, resting: list[_Resting]) -> None:
+    own = _Resting(threading.current_thread(), inbox)
     task = inbox.get()
-    while True:
+    while task is not None:
         task()
         del task  # It would keep its client alive.
-        resting.append(inbox)
+        resting.append(own)
         try:
             task = inbox.get(timeout=_REST)
         except Empty:
             with suppress(ValueError):  # A caller has just taken this inbox, and its task follows.
-                resting.remove(inbox)
+                resting.remove(own)
                 return
             task = inbox.get()
+
+
+def _end_resting() -> None:
+    """Python 3.12 warns of a fork in a process with several threads, so the resting threads end before a fork."""
+    resting = _resting.get(os.getpid(), [])
+    with suppress(IndexError):
+        while True:
+            thread, inbox = resting.pop()
+            inbox.put(None)
+            thread.join(_JOIN_MAX)
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_end_resting)
 
 
 def start_surely(target: Task) -> None:
@@ -70,9 +94,9 @@ def start_surely(target: Task) -> None:
     """
     resting = _resting.setdefault(os.getpid(), [])
     with suppress(IndexError):
-        resting.pop().put(target)
+        resting.pop().inbox.put(target)
         return
-    inbox: SimpleQueue[Task] = SimpleQueue()
+    inbox: _Inbox = SimpleQueue()
     inbox.put(target)
     try:
         start(lambda: _serve_and_rest(inbox, resting))
