@@ -335,6 +335,19 @@ for language, driver in pairs(DRIVERS) do
         assert.equal(0, (worker:stop()))
       end)
 
+      it("spends no attempt of the next job if a short lease makes it repeat an ack early", function()
+        prepare("hurried", 2, [[
+          if request.reserve and #acks == 1 then
+            request.reserve.visibility = 600
+            local answer = run(call, request)
+            repeat holt.sleep(0.01) until acks[2]
+            return answer
+          end]])
+        local worker = start("work", "hurried", { visibility = 4 })
+        assert.equal(1, result("hurried", "j2").value.attempts)
+        assert.equal(0, (worker:stop()))
+      end)
+
       it("goes on without them at a member that does not know the field", function()
         prepare("older", 3, [[
           if request.reserve then

@@ -28,6 +28,7 @@ from ._threads import start, start_surely
 from ._values import RefusedValue, encode, pack_field, unpack
 
 _POLL = 1.0  # a long poll for jobs; a stop waits for its answer, which may hold leases
+_RESERVE_SILENCE = SILENCE + _POLL  # An ack with a reserve waits as long as a long poll: the jobs of a missed answer spend an attempt.
 _WATCH_PAUSE = 0.2  # A job that has run so long is watched for a cancel; also the least time between two such polls.
 _WATCH_WAIT = 5.0
 _WATCH_MAX = 10000
@@ -158,11 +159,13 @@ class Worker:
         """An ack that waits for no other outcome takes the next reserve along, which saves a request for each job."""
         if not self._can_ack_reserve or self._reserver or self._reporting:
             return
+        if lease.visibility / 4 < _RESERVE_SILENCE:  # The ack of a short lease must try the next member sooner.
+            return
         if self._declaration and (self._declaration.is_due() or self._outage_count != self._client._outage_count):
             return
         self._reserver = lease
 
-    def _ack_and_reserve(self, lease: _Lease, fields: str, silence: float) -> dict[str, Any] | None:
+    def _ack_and_reserve(self, lease: _Lease, fields: str) -> dict[str, Any] | None:
         """It makes one attempt, so that only `_take` deals with an outage. If it returns None, the ack is sent alone."""
         with self._changed:
             count = 0 if self._is_stopping() else self._room()
@@ -171,7 +174,7 @@ class Worker:
             asked = now()
             try:
                 answer: dict[str, Any] = self._client._post(
-                    self._path + "/ack", body, silence=silence, goes_on=lambda *_: False, preview=self._preview
+                    self._path + "/ack", body, silence=_RESERVE_SILENCE, goes_on=lambda *_: False, preview=self._preview
                 )
                 lease.reserved = (answer, asked)
                 return answer
@@ -489,7 +492,7 @@ class Worker:
                 answer = None
                 reserver = self._reserver
                 if step.verb == "ack" and isinstance(reserver, _Lease) and reserver.text == leases[0]:
-                    answer = self._ack_and_reserve(reserver, joined, silence)
+                    answer = self._ack_and_reserve(reserver, joined)
                 if answer is None:
                     answer = self._client._post(f"{self._path}/{step.verb}", "{" + joined + "}", silence=silence, goes_on=goes_on)
                 lost = set(answer["lost"])
