@@ -284,7 +284,8 @@ local function answer(door, route, request, connection)
     return stream_of(door, operation, given, caller)(request)
   end
   local text = assert(jsonable.encode(result))
-  local preface = #text > PREFACE_BYTES and operation.preface and operation.preface(result)
+  local is_long = #text > PREFACE_BYTES
+  local preface = is_long and operation.preface and operation.preface(result)
   if preface then
     text = assert(jsonable.encode(preface)):sub(1, -2) .. "," .. text:sub(2)
   end

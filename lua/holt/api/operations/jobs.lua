@@ -161,7 +161,9 @@ end
 local function deliver(call, queue, taken, has_left)
   local dead = queue.internal.dead_letter_queue(queue)
   local is_denied = dead and not call:may_reach("dead_letters", dead)
-  local list, is_kept, are_exact = {}, nil, true
+  local list = {}
+  local is_kept
+  local are_exact = true
   for i = 1, #taken do
     local job = taken[i]
     is_kept = job.is_kept or is_kept
@@ -169,7 +171,8 @@ local function deliver(call, queue, taken, has_left)
       job:give_back()
     else
       local shown, is_job_exact = hand_out(job)
-      list[i], are_exact = shown, are_exact and is_job_exact
+      list[i] = shown
+      are_exact = are_exact and is_job_exact
     end
   end
   if not list[1] then
@@ -358,8 +361,9 @@ local function ack_and_reserve(call, request)
   end
   local queue = call:open("queue", request)
   local dead = queue.internal.dead_letter_queue(queue)
-  local is_allowed = not dead or call:may_reach("dead_letters", dead)
-  local pending <close> = is_allowed and queue.internal.begin_reserve(queue, request.reserve)
+  local is_denied = dead and not call:may_reach("dead_letters", dead)
+  ---@type any
+  local pending <close> = not is_denied and queue.internal.begin_reserve(queue, request.reserve)
   if not pending then
     return { lost = ack(call, request).lost, jobs = {} }
   end

@@ -39,6 +39,8 @@ local RULES = {
 
 ---@alias holt.LoneTurn { asker: holt.Asker, id: integer, since: number }
 
+---@alias holt.LoneTurnCount { asker: holt.Asker, count: integer, close: function }
+
 ---@class holt.Node
 ---@field _lone_turns? table<string, holt.LoneTurn> By the name of the lock.
 
@@ -46,7 +48,7 @@ local RULES = {
 ---@param node holt.Node
 ---@param name string
 local function end_lone_turn(node, name)
-  local own = node._lone_turns[name].asker.kept[RULES]
+  local own = node._lone_turns[name].asker.kept[RULES] --[[@as holt.LoneTurnCount]]
   own.count = own.count - 1
   node._lone_turns[name] = nil
 end
@@ -73,7 +75,7 @@ local function give_lone_turn(asker, name, id)
   must(asker:may_read(name))
   node._lone_turns = node._lone_turns or {}
   asker.kept[RULES] = asker.kept[RULES] or { asker = asker, count = 0, close = end_lone_turns }
-  local own = asker.kept[RULES]
+  local own = asker.kept[RULES] --[[@as holt.LoneTurnCount]]
   if node._lone_turns[name] or own.count == LONE_MAX or wait_queues.find(asker, RULES, name, "") then
     return false
   end
