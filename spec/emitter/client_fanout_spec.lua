@@ -108,6 +108,23 @@ describe("a client that sends to many nodes", function()
     end)
   end)
 
+  it("leaves no values at its member if it never asks for an outcome", function()
+    simulate(function(s)
+      s:eval("c2", "assert(news:subscribe('slow', function() holt.sleep(1) end))")
+      local memory = "collectgarbage() collectgarbage() return collectgarbage('count') * 1024"
+      local before = s:eval("n1", memory)
+      assert.is_true(s:eval("c1", [[
+        local core, reply = require("holt.core"), nil
+        for number = 101, 110 do
+          reply = core.node_call_patiently(node, "_holt.emitter.send", 5, { kind = "notify", number = number, member = ..., name = "news",
+            agreement = "", events = { "slow", core.msgpack_encode(("x"):rep(200000)) }, timeout = 4 })
+        end
+        return reply.is_held]], tonumber(s:eval("n1", "node.boot"), 16)))
+      local growth = s:eval("n1", memory) - before
+      assert.is_true(growth < 500000, growth)
+    end)
+  end)
+
   it("warns that an unconfirmed event may still arrive", function()
     simulate(function(s)
       s:pause("c2")

@@ -154,19 +154,13 @@ describe("the subscriptions of an emitter", function()
       end
     end)
 
-    describe("that a client knows already", function()
+    describe("to which a member has sent for a client", function()
       local function reached(event)
         return #assert(guests[1]:emitter("rooms"):publish(event))
       end
 
-      -- The first request fetches the list, and the second has its digest.
-      local function learn(event)
-        reached(event)
-        reached(event)
-      end
-
       before_each(function()
-        learn("hall")
+        reached("hall")
       end)
 
       it("are not listed again until they change", function()
@@ -175,33 +169,19 @@ describe("the subscriptions of an emitter", function()
         assert(guests[2]:emitter("rooms"):unsubscribe("hall"))
         subscribe(member, "garden")
         assert(guests[1]:barrier())
+        assert.equal(GUESTS - 1, cost(reached, "hall"))
         local handled, silent = guests[1]:emitter("rooms"):publish("hall")
         assert.same({ GUESTS - 1, 0 }, { #handled, #silent })
-        assert.equal(GUESTS - 1, cost(reached, "hall"))
         assert.equal(0, cost(reached, "hall"))
       end)
 
       it("are not mistaken for those of another event, or of a destroyed emitter", function()
         assert.equal(GUESTS + 1, reached("room1"))
-        learn("hall")
+        reached("hall")
         assert(member:emitter("rooms"):destroy())
         subscribe(member, "hall")
-        assert(guests[1]:barrier())
+        test.wait_until("the end of its own subscriber", function() return guests[1]:emitter("rooms"):stats().subscriptions == 0 end)
         assert.same({ { member.name }, {} }, { guests[1]:emitter("rooms"):publish("hall") })
-      end)
-
-      it("are listed again after a thousand other events, which bounds the member's memory #slow", function()
-        for i = 1, 1000 do
-          for guest = 1, 4 do
-            subscribe(guests[guest], "table" .. i)
-          end
-        end
-        learn("table1")
-        assert.equal(0, cost(reached, "table1"))
-        for i = 2, 1000 do
-          reached("table" .. i)
-        end
-        assert.equal(4, cost(reached, "table1"))
       end)
     end)
 

@@ -15,11 +15,11 @@ local requests = require("holt.emitter.send_queue.requests")
 
 local M = {}
 
-local ASK_AGAIN = 1 -- seconds
+local RETRY_DELAY = 1 -- seconds
 local TIMEOUT_MAX = 8 -- seconds; the timeout of a request doubles up to this, so that requests do not fill a narrow link
-local GATHER = 0.1 -- seconds for which the reasons for one `resync` are gathered
-local OUTAGE = 1 -- seconds without a link, after which a client fires `resync`
-local GONE = { wrong_kind = true, option_conflict = true } -- Another object has the emitter's name.
+local MERGE_DELAY = 0.1 -- seconds for which the reasons for one `resync` are merged
+local OUTAGE_MIN = 1 -- seconds without a link, after which a client fires `resync`
+local REPLACED = { wrong_kind = true, option_conflict = true } -- Another object has the emitter's name.
 
 ---@class holt.Node
 ---@field _resync_debts? table<string, table<integer, holt.ResyncDebt>> By the name of the emitter and the id of the subscribed node.
@@ -27,6 +27,7 @@ local GONE = { wrong_kind = true, option_conflict = true } -- Another object has
 ---@class holt.Inbox
 ---@field is_resync_due? boolean
 
+---A node that has yet to be asked to fire `resync`, or to answer.
 ---@class holt.ResyncDebt
 ---@field subject string
 ---@field timeout number Of the next request.
@@ -43,7 +44,7 @@ function M.fire(inbox)
   end
   inbox.is_resync_due = true
   core.go_uncounted(function()
-    core.sleep(GATHER)
+    core.sleep(MERGE_DELAY)
     inbox.is_resync_due = false
     for _, handle in ipairs(registry.open_objects(inbox.node, "emitter", inbox.name)) do
       handle.events:fire("resync")
@@ -57,7 +58,7 @@ local function fire_after_outage(node)
   local id = node.emitter_id
   local names = lists.filter(lists.keys(node.inboxes), function(name) return next(node.inboxes[name].entries) ~= nil end)
   while names[1] and node:is_open() and not core.cluster_wait(node, "barrier", math.huge) do
-    core.sleep(ASK_AGAIN)
+    core.sleep(RETRY_DELAY)
   end
   if core.cluster_self(node) ~= id then -- Under a new id the node subscribes again, and fires the event after that.
     return
@@ -90,8 +91,8 @@ function M.watch_outages(node)
   end
   local outage_at = math.huge
   events.add_own(node.events, "peer_disconnected", function(_, err)
-    local was_silent = err ~= nil and err.code == "timeout" -- The link has carried nothing for longer than OUTAGE already.
-    outage_at = core.now() + (was_silent and 0 or OUTAGE)
+    local was_silent = err ~= nil and err.code == "timeout" -- The link has carried nothing for longer than OUTAGE_MIN already.
+    outage_at = core.now() + (was_silent and 0 or OUTAGE_MIN)
   end)
   events.add_own(node.events, "peer_connected", function()
     if core.now() >= outage_at then
@@ -109,7 +110,7 @@ local function ask(node, name, debt)
   local function on_reply(_, is_heard, err)
     debt.is_asking = false
     if is_heard ~= nil then
-      debt.timeout = ASK_AGAIN
+      debt.timeout = RETRY_DELAY
     elseif err.code ~= "denied" then
       debt.is_due = true
       debt.timeout = math.min(2 * debt.timeout, TIMEOUT_MAX)
@@ -131,7 +132,7 @@ local function may_be_subscribed(box, id)
   if list then
     return list[1] ~= nil
   end
-  return not GONE[assert(err).code]
+  return not REPLACED[assert(err).code]
 end
 
 -- It has a box of its own, since the handle that has sent the event may be closed long before the node is back.
@@ -155,7 +156,7 @@ local function ask_until_answered(node, name, agreement, debts)
         debts[id] = nil
       end
     end
-    core.sleep(ASK_AGAIN)
+    core.sleep(RETRY_DELAY)
   end
 end
 
@@ -171,7 +172,7 @@ function M.note(emitter, queue)
     node._resync_debts[name] = debts
     core.go_uncounted(ask_until_answered, node, name, emitter.agreement, debts)
   end
-  debts[queue.id] = debts[queue.id] or { subject = queue.subject, timeout = ASK_AGAIN, is_due = true, is_asking = false }
+  debts[queue.id] = debts[queue.id] or { subject = queue.subject, timeout = RETRY_DELAY, is_due = true, is_asking = false }
   debts[queue.id].is_due = true
 end
 

@@ -19,12 +19,12 @@ local M = {
     return not node._batch_queue or require("holt.emitter.client.sending").await_notifications(node, timeout)
   end,
   hurry_publishes = function(node)
-    return node._batch_queue and require("holt.emitter.client.sending").hurry(node)
+    return node._batch_queue and require("holt.emitter.client.sending").hurry_publishes(node)
   end,
 }
 
-local PROBE = 15 -- seconds in which the member must tell whether a namesake is gone
-local AGAIN = 1 -- seconds after a failure
+local PROBE_TIMEOUT = 15 -- seconds in which the member must tell whether a namesake is gone
+local RETRY_DELAY = 1 -- seconds after a failure
 
 ---The subscriptions, as `list` of holt.emitter.server gives them.
 ---@param self holt.SharedEmitter
@@ -48,7 +48,7 @@ local function withdraw(self, id)
     if ok or not errors.is_transient(err) then
       return
     end
-    core.sleep(AGAIN)
+    core.sleep(RETRY_DELAY)
   end
 end
 
@@ -61,7 +61,7 @@ local function withdraw_namesakes(self)
     local id = list[i]
     if not seen[id] and not core.is_member_id(id) and id ~= core.cluster_self(self.node) then
       seen[id] = true
-      local is_gone = self.node._former_emitter_ids[id] or ask.call(self.node, PROBE, "emitters.is_gone", self.name, id)
+      local is_gone = self.node._former_emitter_ids[id] or ask.call(self.node, PROBE_TIMEOUT, "emitters.is_gone", self.name, id)
       if is_gone and not self.closed then
         withdraw(self, id)
       end
@@ -111,7 +111,7 @@ function M.subscribed(self, id, is_done)
         self.internal.destroyed(self)
       end
       if not (err and err.code == "timeout") then
-        core.sleep(AGAIN)
+        core.sleep(RETRY_DELAY)
       end
     end
   end)

@@ -1,9 +1,9 @@
 --- `publish` and `notify` at a client. It calls its own subscribers, and its member sends to all others (holt.emitter.server.fanout).
 --
--- - Events wait in one queue of *batches*, and each batch is one call of the member. Its tasks go on during `holt.exit`.
--- - A call names its member. The next member gets none until all those have ended, and so no event overtakes another.
--- - A closing member has not sent to some nodes: the batch returns to its place in the queue, for these nodes only.
--- - A call fails: the client asks its present or next member which nodes may have missed the events.
+-- - Events wait in one queue of *batches*, and each batch is one call of the member. The tasks of the queue go on during `holt.exit`.
+-- - A call names its member. The next member gets no call until all those have ended, so no event overtakes another.
+-- - If a closing member has not sent to some nodes, the batch returns to its place in the queue, for these nodes only.
+-- - If a call fails, the client asks its present or next member which nodes may have missed the events.
 -- @module holt.emitter.client.sending
 local ask = require("holt.backend.client.ask")
 local branches = require("holt.script.branches")
@@ -20,19 +20,32 @@ local write_order = require("holt.emitter.client.write_order")
 
 local M = {}
 
-local BYTES_MAX = 16 * 1024 * 1024 -- of the batches without a reply
+local BYTES_MAX = 16 * 1024 * 1024 -- Bytes of the batches without a reply.
 local WINDOW = 4 * 1024 * 1024 -- Bytes of `notify` that the member holds for this client, counted for each subscriber.
-local KNOWN = 2 -- Seconds for which `notify` relies on a reply that has counted the subscribers of its event.
-local NAMING = 3 -- Seconds that a failed batch waits for the names of its subscribers.
-local LANDING = 0.25 -- Seconds for what a lost member has sent to arrive, before the next one sends later events.
+local AUDIENCE_TTL = 2 -- Seconds for which `notify` relies on a reply that has counted the subscribers of its event.
+local NAMES_TIMEOUT = 3 -- Seconds that a failed batch waits for the names of its subscribers.
+local FAILOVER_DELAY = 0.25 -- Seconds in which the events that a lost member has sent can arrive, before the next one sends later ones.
 local TIMEOUT_MAX = 1e6 -- Seconds. A call cannot carry an endless timeout.
-local BATCH_BYTES, EVENT_COST, REPLY_TIME = requests.BATCH_BYTES, requests.EVENT_COST, requests.REPLY_TIME
 
----One `publish`, or consecutive events of `notify` on one handle. It has the fields of its request, and what the replies have brought.
----@alias holt.ClientBatch table
+---@alias holt.SendRequest table<string, any> docs/internals/protocol.md has the fields of each kind of request, and of its reply.
+---@alias holt.SendReply table<string, any>
+---@alias holt.SendFailure { id: integer, name: string, group: integer, err: any, refused?: table, is_heard?: true, is_left_out?: true }
 
----`batches` has the waiting ones by number, from `next` to `count`; `open` still takes events. `in_flight` are at the member `member`.
----@alias holt.BatchQueue table
+---One `publish`, or consecutive events of `notify` on one handle.
+---@class holt.ClientBatch
+---@field emitter holt.SharedEmitter
+---@field request holt.SendRequest
+---@field number integer Its place in the queue.
+---@field size integer
+---@field deadline number It waits for a member until then.
+---@field answered holt.Gate It opens when the callers have their results.
+---@field errors table<string, holt.Error> By event: the error that its caller gets.
+---@field audience integer Of `notify`: the highest known number of subscribers of its events.
+---@field audiences? table<string, integer> From the first reply.
+---@field hold? table Of `notify`: see holt.emitter.client.write_order.
+---@field reply_by? number Of `publish`: the member must answer by then.
+---@field handled string[] Of `publish`.
+---@field failures holt.PublishFailure[] Of `publish`.
 
 ---@class holt.Node
 ---@field _batch_queue? holt.BatchQueue
@@ -43,65 +56,163 @@ local BATCH_BYTES, EVENT_COST, REPLY_TIME = requests.BATCH_BYTES, requests.EVENT
 
 --- Replies -------------------------------------------------------------------------------------------------------------
 
----@type fun(emitter: holt.SharedEmitter, counts: table<string, integer>)
+---@param emitter holt.SharedEmitter
+---@param counts table<string, integer>
 local function learn_audiences(emitter, counts)
-  local now, known = core.now(), emitter._audiences
-  if now > (emitter._audiences_pruned_at or 0) + KNOWN then
+  local now, audiences = core.now(), assert(emitter._audiences)
+  if now > (emitter._audiences_pruned_at or 0) + AUDIENCE_TTL then
     emitter._audiences_pruned_at = now
-    for event, audience in pairs(known) do
-      known[event] = audience.expires_at > now and audience or nil
+    for event, audience in pairs(audiences) do
+      if audience.expires_at <= now then
+        audiences[event] = nil
+      end
     end
   end
   for event, count in pairs(counts) do
-    known[event] = { count = count, expires_at = now + KNOWN }
+    audiences[event] = { count = count, expires_at = now + AUDIENCE_TTL }
   end
 end
 
--- Take note of a node that has not confirmed the events with these numbers, or all of the batch.
----@type fun(batch: holt.ClientBatch, failure: table, numbers?: integer[])
-local function take_failure(batch, failure, numbers)
-  if not failure.is_heard and not failure.refused then
-    failure.err = errors.new(failure.err.code, failure.err.message, failure.err)
+---@param batch holt.ClientBatch
+---@return string[] names One for each event.
+local function names_of(batch)
+  local names = {}
+  for i = 1, #batch.request.events, 2 do
+    table.insert(names, batch.request.events[i])
   end
-  if batch.kind == "publish" then
+  return names
+end
+
+-- A node has not confirmed these events of the batch.
+---@param batch holt.ClientBatch
+---@param failure holt.SendFailure|table
+---@param events string[]
+local function take_failure(batch, failure, events)
+  local emitter, name, err = batch.emitter, failure.name, failure.err
+  if err and not failure.is_heard then
+    failure.err = errors.new(err.code, err.message, err) -- It has arrived as a plain table.
+  end
+  if batch.request.kind == "publish" then
     return table.insert(batch.failures, failure)
   end
-  for i = 1, numbers and #numbers or #batch.events // 2 do
-    local event = batch.events[2 * (numbers and numbers[i] or i) - 1]
-    if failure.is_refusal then
-      batch.emitter._audiences[event] = nil
-      batch.err = reports.leave_out(batch.emitter, event, failure.name, errors.new(failure.err.code, failure.err.message, failure.err))
-    elseif failure.err or failure.refused[i] then
-      reports.drop(batch.emitter, event, failure.name, failure.err or reports.refusal(failure.name, failure.refused[i]))
+  for number, event in ipairs(events) do
+    if failure.is_left_out then
+      emitter._audiences[event] = nil -- The next `notify` waits for the reply, and so can return the error.
+      batch.errors[event] = reports.leave_out(emitter, event, name, errors.new(err.code, err.message, err))
+    elseif err then
+      reports.drop(emitter, event, name, failure.err)
+    elseif failure.refused[number] then
+      reports.drop(emitter, event, name, reports.refusal(name, failure.refused[number]))
     end
   end
 end
 
--- Returns the ids of the nodes to which a closing member has not sent.
----@type fun(batch: holt.ClientBatch, reply: table): integer[]
+---@param batch holt.ClientBatch
+---@param reply holt.SendReply
+---@return integer[] unsent The ids of the nodes to which a closing member has not sent.
 local function take_reply(batch, reply)
-  local unsent = {}
   batch.emitter.sent = batch.emitter.sent + reply.sent
-  batch.handled = reply.handled and lists.joined(batch.handled, reply.handled) or batch.handled
-  if not (batch.only or batch.audiences) then
-    batch.audiences = reply.audiences
+  if reply.handled then
+    batch.handled = lists.joined(batch.handled, reply.handled)
+  end
+  if not batch.audiences then
+    batch.audiences = assert(reply.audiences)
     learn_audiences(batch.emitter, reply.audiences)
   end
+  local unsent = {}
   for _, failure in ipairs(reply.failures) do
     if errors.has_code(failure.err, "closed") and not failure.err.may_have_run then
       table.insert(unsent, failure.id)
     else
-      take_failure(batch, failure, reply.numbers and reply.numbers[failure.group])
+      take_failure(batch, failure, reply.groups and reply.groups[failure.group] or names_of(batch))
     end
   end
   return unsent
 end
 
+-- Report the nodes that may have missed the events of a failed batch. The member that names them also asks them to fire `resync`, so
+-- the question is repeated in the background until a member answers. Without their names, `publish` fails as a whole.
+---@param batch holt.ClientBatch
+---@param err holt.Error
+---@param has_member boolean False if the batch has failed for want of one.
+local function report_failed(batch, err, has_member)
+  local emitter, only, events = batch.emitter, batch.request.only, names_of(batch)
+  local node, distinct = emitter.node, lists.keys(lists.set(events))
+  local function ask_names(timeout)
+    return ask.call(node, timeout, "emitters.doubt", emitter.name, emitter.agreement, distinct, core.cluster_self(node), only)
+  end
+  local subscribers = has_member and ask_names(math.min(emitter.timeout, NAMES_TIMEOUT))
+  if not subscribers then
+    core.go_uncounted(function()
+      while node:is_open() and errors.is_transient(select(2, ask_names(ask.ASK_AGAIN))) do
+        core.sleep(1)
+      end
+    end)
+  end
+  for _, event in ipairs(events) do
+    for _, name in ipairs(subscribers and subscribers[event] or { "*" }) do
+      take_failure(batch, { name = name, err = err }, { event })
+      if batch.request.kind == "notify" or not subscribers then
+        batch.errors[event] = err
+      end
+    end
+  end
+end
+
+-- Wait until a member that can send events serves this client.
+---@param emitter holt.SharedEmitter
+---@param deadline number
+---@return holt.Error? err
+local function await_member(emitter, deadline)
+  local member, is_current = core.client_member(emitter.node)
+  while not member do
+    -- Any question waits for a member. No event has this name, so the answer is short.
+    local ok, err = ask.call(emitter.node, math.max(0, deadline - core.now()), "emitters.list", emitter.name, "", { event = "" })
+    if not ok then
+      return errors.new(err.code, err.message, { may_have_run = false })
+    end
+    member, is_current = core.client_member(emitter.node)
+  end
+  if not is_current then
+    local text = "emitter '%s': the member of this client runs holt 0.9.0, which does not send a client's events; upgrade the members first"
+    return errors.new("wrong_version", text:format(emitter.name), { may_have_run = false })
+  end
+end
+
 --- The queue -----------------------------------------------------------------------------------------------------------
 
--- The batch makes room for others, and a `notify` that waits for it returns.
----@type fun(self: holt.BatchQueue, batch: holt.ClientBatch)
-local function release(self, batch)
+---@class holt.BatchQueue
+---@field open? holt.ClientBatch The last batch, while it takes further events.
+---@field member? integer The boot of the member that has the batches in flight.
+local Queue = {}
+Queue.__index = Queue
+
+---@param node holt.Node
+---@return holt.BatchQueue
+local function queue_of(node)
+  if not node._batch_queue then
+    local queue = { ---@class holt.BatchQueue
+      node = node,
+      waiting = {}, ---@type table<integer, holt.ClientBatch> By number, from `first` to `last`, with gaps.
+      first = 1,
+      last = 0,
+      unanswered = {}, ---@type table<holt.ClientBatch, true> The batches that count in `bytes`.
+      bytes = 0,
+      room = wait_queue.new(), -- The callers that wait because of BYTES_MAX. Each has a `size`.
+      in_flight = 0, -- The number of batches whose outcome the member has not told in full.
+      window_bytes = 0, -- The cost and the number of the batches of `notify` that are sent, and have had no reply.
+      window_count = 0,
+      is_running = false,
+      changed = wait_queue.new(), -- It wakes `run`.
+    }
+    node._batch_queue = setmetatable(queue, Queue)
+  end
+  return node._batch_queue
+end
+
+---The batch makes room for others, and its callers return. It may have done so already.
+---@param batch holt.ClientBatch
+function Queue:answer(batch)
   if not self.unanswered[batch] then
     return
   end
@@ -115,282 +226,278 @@ local function release(self, batch)
   end
 end
 
--- Report the nodes that may have missed the events of a failed batch. Without their names, `publish` fails as a whole.
----@type fun(batch: holt.ClientBatch, err: holt.Error?, is_member_usable: boolean)
-local function report_failed(batch, err, is_member_usable)
-  local emitter, numbers = batch.emitter, {}
-  for i = 1, #batch.events, 2 do
-    numbers[batch.events[i]] = numbers[batch.events[i]] or {}
-    table.insert(numbers[batch.events[i]], (i + 1) // 2)
-  end
-  local events, timeout = lists.keys(numbers), math.min(emitter.timeout, NAMING)
-  local names = is_member_usable and ask.call(emitter.node, timeout, "emitters.doubt", emitter.name, emitter.agreement, events,
-    core.cluster_self(emitter.node), batch.only)
-  for i, event in ipairs(events) do
-    for _, name in ipairs(names and names[i] or { "*" }) do
-      take_failure(batch, { name = name, err = err }, numbers[event])
-      batch.err = (batch.kind == "notify" or not names) and err or nil
-    end
+---@param batch holt.ClientBatch
+function Queue:finish(batch)
+  self:answer(batch)
+  if batch.request.kind == "notify" then
+    write_order.release(self.node, batch.hold)
+    reports.settle(assert(self.node.pending_events), #batch.request.events // 2)
   end
 end
 
----@type fun(self: holt.BatchQueue, batch: holt.ClientBatch)
-local function finish(self, batch)
-  release(self, batch)
-  if batch.kind == "notify" then
-    batch.hold:release()
-    reports.settle(batch.pending, #batch.events // 2)
-  end
-end
-
-local run ---@type fun(self: holt.BatchQueue)
-
----@type fun(self: holt.BatchQueue, batch: holt.ClientBatch)
-local function enqueue(self, batch)
-  self.batches[batch.number] = batch
-  self.next = math.min(self.next, batch.number)
+---@param batch holt.ClientBatch
+function Queue:enqueue(batch)
+  self.waiting[batch.number] = batch
+  self.first = math.min(self.first, batch.number)
   self.changed:wake_all()
   if not self.is_running then
     self.is_running = true
-    core.go_lasting(run, self)
+    core.go_lasting(self.run, self)
   end
 end
 
----@type fun(self: holt.BatchQueue, batch: holt.ClientBatch)
-local function dequeue(self, batch)
-  self.batches[batch.number] = nil
+---@param batch holt.ClientBatch
+function Queue:dequeue(batch)
+  self.waiting[batch.number] = nil
   if self.open == batch then
     self.open = nil
   end
 end
 
----@type fun(self: holt.BatchQueue, timeout: number, request: table): table|nil, holt.Error?
-local function call(self, timeout, request)
+---@param timeout number For the member's calls of the subscribers.
+---@param request table
+---@return holt.SendReply|nil, holt.Error?
+function Queue:call(timeout, request)
   request.member = self.member
-  local reply, err = core.node_call_patiently(self.node, requests.SEND_SUBJECT, timeout + REPLY_TIME, request)
+  local reply, err = core.node_call_patiently(self.node, requests.SEND_SUBJECT, timeout + requests.REPLY_TIME, request)
   if reply and reply.code then
     return errors.fail(reply.code, reply.message, { may_have_run = false })
   end
   return reply, err
 end
 
----@type fun(self: holt.BatchQueue, batch: holt.ClientBatch, cost: integer)
-local function send(self, batch, cost)
-  local emitter = batch.emitter
-  local timeout = math.min(emitter.timeout, TIMEOUT_MAX)
-  local time_left = batch.reply_by and batch.reply_by - core.now()
-  local reply, err = call(self, timeout, { kind = batch.kind, number = batch.number, name = emitter.name,
-    agreement = emitter.agreement, id = core.cluster_self(self.node), events = batch.events, contexts = batch.contexts, only = batch.only,
-    timeout = timeout, absence_max = batch.absence_max, is_nested = batch.is_nested, time_left = time_left })
-  self.window = self.window - cost
-  self.window_count = self.window_count - math.min(cost, 1)
-  self.changed:wake_all()
-  local unsent = reply and not reply.has_moved and take_reply(batch, reply)
-  while unsent and (reply.open or reply.is_held) do
-    local awaits_turns = reply.is_held and not write_order.has_busy_subscriber(self.node)
-    local turn_timeout = awaits_turns and math.min(timeout, self.node.cluster_settings.request_timeout / 2) or nil
-    release(self, batch)
-    if not awaits_turns then
-      batch.hold:release()
+---Ask for the rest of the outcome of `notify`. Its callers return now. Later writes wait only for events that wait for their turn.
+---@param batch holt.ClientBatch
+---@param last_reply holt.SendReply
+---@return holt.SendReply|nil, holt.Error?
+function Queue:ask_outcome(batch, last_reply)
+  self:answer(batch)
+  batch.request.only = last_reply.open or {}
+  local turn_timeout
+  if last_reply.is_held and not write_order.has_busy_subscriber(self.node) then
+    turn_timeout = math.min(batch.request.timeout, self.node.cluster_settings.request_timeout / 2)
+  else
+    write_order.release(self.node, batch.hold)
+  end
+  local reply, err = self:call(batch.request.timeout, { kind = "outcome", number = batch.number, turn_timeout = turn_timeout })
+  if reply and reply.has_moved then
+    return errors.fail("unreachable", "the member that has sent it has closed; it may have run", { may_have_run = true })
+  end
+  return reply, err
+end
+
+---@param batch holt.ClientBatch
+---@param cost integer Its part of the window.
+function Queue:send(batch, cost)
+  local request = batch.request
+  request.id = core.cluster_self(self.node)
+  request.time_left = batch.reply_by and batch.reply_by - core.now()
+  local reply, err = self:call(request.timeout, request)
+  if cost > 0 then
+    self.window_bytes = self.window_bytes - cost
+    self.window_count = self.window_count - 1
+    self.changed:wake_all()
+  end
+  local unsent = {}
+  while reply and not reply.has_moved do
+    unsent = take_reply(batch, reply)
+    if not reply.open and not reply.is_held then
+      break
     end
-    batch.only = reply.open or {}
-    reply, err = call(self, timeout, { kind = "outcome", number = batch.number, turn_timeout = turn_timeout })
-    if reply and reply.has_moved then
-      reply, err = errors.fail("unreachable", "the member that has sent it has closed; it may have run", { may_have_run = true })
-    end
-    unsent = reply and take_reply(batch, reply)
+    reply, err = self:ask_outcome(batch, reply)
   end
   if errors.has_code(err, "unreachable") then
-    core.sleep(LANDING)
+    core.sleep(FAILOVER_DELAY)
   end
   self.in_flight = self.in_flight - 1
   self.changed:wake_all()
-  if reply and (reply.has_moved or unsent[1]) then
-    batch.only = unsent or batch.only
-    return enqueue(self, batch)
-  elseif not reply and (not batch.only or batch.only[1]) then
+  if reply and reply.has_moved then
+    return self:enqueue(batch)
+  elseif unsent[1] then
+    request.only = unsent
+    return self:enqueue(batch)
+  end
+  local have_all_answered = request.only and not request.only[1]
+  if err and not have_all_answered then
     report_failed(batch, err, true)
   end
-  finish(self, batch)
+  self:finish(batch)
 end
 
--- Wait until a member serves this client, and return its boot. The question has no other purpose: no event has that name.
----@type fun(emitter: holt.SharedEmitter, deadline: number): integer|nil, holt.Error?
-local function await_member(emitter, deadline)
-  local member, is_current = core.client_member(emitter.node)
-  while not member do
-    local ok, err = ask.call(emitter.node, math.max(0, deadline - core.now()), "emitters.list", emitter.name, "", { event = "" })
-    if not ok then
-      return errors.fail(err.code, err.message, { may_have_run = false })
-    end
-    member, is_current = core.client_member(emitter.node)
-  end
-  if not is_current then
-    local text = "emitter '%s': the member of this client runs holt 0.9.0, which does not send a client's events; upgrade the members first"
-    return errors.fail("wrong_version", text:format(emitter.name), { may_have_run = false })
-  end
-  return member
-end
-
-function run(self)
+---Send the waiting batches in order, each by a task of its own.
+function Queue:run()
   local _ <close> = defer(function() self.is_running = false end)
-  while self.next <= self.count do
-    local batch = self.batches[self.next]
+  while self.first <= self.last do
+    local batch = self.waiting[self.first]
     local member, is_current = core.client_member(self.node)
-    local cost = batch and batch.kind == "notify" and (batch.size + requests.CALL_COST) * batch.audience or 0
-    local is_full = cost > 0 and self.window_count >= 2 and self.window + cost > WINDOW
+    local cost = batch and (batch.size + requests.CALL_COST) * batch.audience or 0
+    -- Two batches may always be in flight. Beyond those, a batch that can still grow waits, so a member that freezes takes few events.
+    local must_wait = batch == self.open or (cost > 0 and self.window_bytes + cost > WINDOW)
     if not batch then
-      self.next = self.next + 1
-    elseif is_full or (member ~= self.member and self.in_flight > 0) then
-      self.changed:wait(not member and core.now() + 0.1 or nil) -- The same member may return.
+      self.first = self.first + 1
+    elseif must_wait and self.window_count >= 2 then
+      self.changed:wait()
+    elseif member ~= self.member and self.in_flight > 0 then
+      self.changed:wait(core.now() + 0.1) -- The member of the batches in flight may return, which wakes no task.
     elseif is_current then
-      dequeue(self, batch)
+      self:dequeue(batch)
       self.member = member
       self.in_flight = self.in_flight + 1
-      self.window = self.window + cost
-      self.window_count = self.window_count + math.min(cost, 1)
-      core.go_lasting(send, self, batch, cost)
+      if cost > 0 then
+        self.window_bytes = self.window_bytes + cost
+        self.window_count = self.window_count + 1
+      end
+      core.go_lasting(self.send, self, batch, cost)
     else
-      local _, err = await_member(batch.emitter, batch.deadline)
-      if err and self.batches[batch.number] then
-        dequeue(self, batch)
+      local err = await_member(batch.emitter, batch.deadline)
+      if err and self.waiting[batch.number] then
+        self:dequeue(batch)
         report_failed(batch, err, false)
-        finish(self, batch)
+        self:finish(batch)
       end
     end
   end
 end
 
--- Wait for a member and for room, and then add an event to the queue.
----@type fun(emitter: holt.SharedEmitter, kind: string, event: string, bytes: string, deadline?: number): holt.ClientBatch?, holt.Error?
-local function add(emitter, kind, event, bytes, deadline)
-  local node = emitter.node
-  node._batch_queue = node._batch_queue or { node = node, batches = {}, unanswered = {}, next = 1, count = 0, bytes = 0, in_flight = 0,
-    window = 0, window_count = 0, room = wait_queue.new(), changed = wait_queue.new() }
-  local self = node._batch_queue
-  local context = trace.is_on and trace.current() or nil
-  local size = #event + #bytes + EVENT_COST + #(context or "")
+---Wait for a member and for room, and then add an event to the queue.
+---@param emitter holt.SharedEmitter
+---@param kind "notify"|"publish"
+---@param event string
+---@param bytes string
+---@param deadline? number
+---@return holt.ClientBatch|nil, holt.Error?
+function Queue:add(emitter, kind, event, bytes, deadline)
+  local context = trace.is_on and trace.current()
+  local size = #event + #bytes + requests.EVENT_COST + #(context or "")
   deadline = math.min(deadline or math.huge, core.now() + emitter.timeout)
-  local member, err = await_member(emitter, deadline)
-  if not member then
+  local err = await_member(emitter, deadline)
+  if err then
     return nil, err
   end
-  local is_full = self.room.first or (self.bytes > 0 and self.bytes + size > BYTES_MAX)
-  if is_full and not self.room:wait(deadline, { size = size }) then
+  local is_full = self.bytes > 0 and self.bytes + size > BYTES_MAX
+  if (is_full or self.room.first) and not self.room:wait(deadline, { size = size }) then
     local text = "emitter:%s: %d bytes are on their way to the member already; '%s' was not sent"
     return errors.fail("buffer_full", text:format(kind, self.bytes, event), { may_have_run = false })
   end
-  local batch = self.open
-  if not (batch and kind == "notify" and batch.emitter == emitter and batch.size + size <= math.min(BATCH_BYTES, emitter.bytes_max)) then
+  local batch = kind == "notify" and self.open
+  if not batch or batch.emitter ~= emitter or batch.size + size > math.min(requests.BATCH_BYTES, emitter.bytes_max) then
     emitter._audiences = emitter._audiences or {}
-    self.count = self.count + 1
-    batch = { kind = kind, emitter = emitter, number = self.count, events = {}, size = 0, audience = 1, deadline = deadline,
-      answered = core.gate() }
+    self.last = self.last + 1
+    local request = { kind = kind, number = self.last, name = emitter.name, agreement = emitter.agreement, events = {},
+      timeout = math.min(emitter.timeout, TIMEOUT_MAX) }
+    batch = { emitter = emitter, request = request, number = self.last, size = 0, deadline = deadline, answered = core.gate(),
+      errors = {}, audience = 0, handled = {}, failures = {} }
     self.unanswered[batch] = true
     self.open = kind == "notify" and batch or nil
-    enqueue(self, batch)
+    self:enqueue(batch)
   end
-  local count = #batch.events
-  batch.events[count + 1] = event
-  batch.events[count + 2] = bytes
+  local request = batch.request
+  local count = #request.events
+  request.events[count + 1] = event
+  request.events[count + 2] = bytes
+  if context then
+    request.contexts = request.contexts or {}
+    request.contexts[count // 2 + 1] = context
+  end
   batch.size = batch.size + size
   self.bytes = self.bytes + size
-  if context then
-    batch.contexts = batch.contexts or {}
-    batch.contexts[count // 2 + 1] = context
-  end
   return batch
 end
 
---- For the backend -----------------------------------------------------------------------------------------------------
+--- For the backend: holt.emitter.member describes these functions ------------------------------------------------------
 
----@type fun(self: holt.SharedEmitter, event: string, bytes: string): boolean|nil, holt.Error?
-function M.notify(self, event, bytes)
-  local batch, err = add(self, "notify", event, bytes)
+---@param emitter holt.SharedEmitter
+---@param event string
+---@param bytes string
+---@return boolean|nil, holt.Error?
+function M.notify(emitter, event, bytes)
+  local batch, err = queue_of(emitter.node):add(emitter, "notify", event, bytes)
   if not batch then
     return nil, err
   end
-  batch.hold = batch.hold or write_order.hold(self.node)
-  batch.pending = reports.begin(self.node, 1)
-  local known = self._audiences[event]
-  batch.audience = math.max(batch.audience, known and known.count or 0)
+  batch.hold = batch.hold or write_order.hold(emitter.node)
+  reports.begin(emitter.node, 1)
+  local audience = emitter._audiences[event]
+  batch.audience = math.max(batch.audience, 1, audience and audience.count or 0)
   local is_heard
-  if self.inbox.subscribers[event] then
-    is_heard, err = sending.notify_own(self, event, bytes)
+  if emitter.inbox.subscribers[event] then
+    is_heard, err = sending.notify_own(emitter, event, bytes)
   end
-  local is_known = known and core.now() < known.expires_at and (known.count > 0 or is_heard)
-  if not (is_known and core.current()) then -- The main thread of plain Lua may end without turning the loop again.
+  local is_fresh = audience ~= nil and core.now() < audience.expires_at
+  local has_subscribers = is_fresh and (is_heard or audience.count > 0)
+  if not has_subscribers or not core.current() then -- The main thread of plain Lua may end without turning the loop again.
     batch.answered:wait()
-    err = err or batch.err
-    is_known = batch.audiences and batch.audiences[event] > 0
+    err = err or batch.errors[event]
+    has_subscribers = batch.audiences ~= nil and batch.audiences[event] > 0
   end
   if err then
     return nil, err
   end
-  return is_known or is_heard or false
+  return is_heard or has_subscribers
 end
 
----@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
-function M.publish(self, event, bytes)
-  local time_left = self._skips_absent and core.caller_time_left() or self._time_limit
+---@param emitter holt.SharedEmitter
+---@param event string
+---@param bytes string
+---@return any ...
+function M.publish(emitter, event, bytes)
+  local time_left = emitter._skips_absent and core.caller_time_left() or emitter._time_limit
   local deadline = time_left and core.now() + time_left or nil
   local is_nested = core.note_publish(branches.callers) or nil
-  local batch, err = add(self, "publish", event, bytes, deadline)
+  local queue = queue_of(emitter.node)
+  local batch, err = queue:add(emitter, "publish", event, bytes, deadline)
   if not batch then
     return nil, err
   end
-  local queue = self.node._batch_queue ---@cast queue -nil
   local _ <close> = defer(function()
-    if queue.batches[batch.number] then -- No caller waits for it any more.
-      dequeue(queue, batch)
-      finish(queue, batch)
+    if queue.waiting[batch.number] then -- The caller was canceled or has timed out, so the event is not sent.
+      queue:dequeue(batch)
+      queue:finish(batch)
     end
   end)
-  batch.handled = {}
-  batch.failures = {}
-  batch.absence_max = self._absence_max
-  batch.is_nested = is_nested
-  batch.reply_by = deadline and deadline - math.min(0.2, (deadline - core.now()) / 10)
+  batch.request.absence_max = emitter._absence_max
+  batch.request.is_nested = is_nested
+  batch.reply_by = deadline and deadline - math.min(0.2, (deadline - core.now()) / 10) -- The reply needs time for its way.
   local is_heard
-  if self.inbox.subscribers[event] then
-    is_heard, err = sending.publish_own(self, event, bytes, is_nested, deadline)
+  if emitter.inbox.subscribers[event] then
+    is_heard, err = sending.publish_own(emitter, event, bytes, is_nested, deadline)
   end
   if not batch.answered:wait(deadline and math.max(0, deadline - core.now())) then
     local text = "emitter:publish: the member has not answered for '%s' before the deadline of the request; it may have run, or may yet"
     return errors.fail("timeout", text:format(event), { may_have_run = true })
-  elseif batch.err then
-    batch.err.may_have_run = batch.err.may_have_run or is_heard or batch.handled[1] ~= nil
-    return nil, batch.err
   end
   if is_heard then
-    self.sent = self.sent + 1
-    table.insert(batch.handled, self.node.name)
+    emitter.sent = emitter.sent + 1
+    table.insert(batch.handled, emitter.node.name)
   end
-  if err then
-    table.insert(batch.failures, { name = self.node.name, is_heard = is_heard, err = err })
+  local failure = batch.errors[event]
+  if failure then
+    failure.may_have_run = failure.may_have_run or batch.handled[1] ~= nil
+    return nil, failure
+  elseif err then
+    table.insert(batch.failures, { name = emitter.node.name, is_heard = is_heard, err = err })
   end
   return sending.results(batch.handled, batch.failures[1] and batch.failures)
 end
 
----Wait until the member has answered the events that `notify` has taken so far.
----@type fun(node: holt.Node, timeout: number): boolean
+---@param node holt.Node
+---@param timeout number
+---@return boolean
 function M.await_notifications(node, timeout)
   local deadline = core.now() + timeout
-  local queue = node._batch_queue ---@cast queue -nil
-  for _, batch in ipairs(lists.keys(queue.unanswered, function(a, b) return a.number < b.number end)) do
-    if batch.kind == "notify" and not batch.answered:wait(math.max(0, deadline - core.now())) then
+  for _, batch in ipairs(lists.keys(queue_of(node).unanswered, function(a, b) return a.number < b.number end)) do
+    if batch.request.kind == "notify" and not batch.answered:wait(math.max(0, deadline - core.now())) then
       return false
     end
   end
   return true
 end
 
----Ask the member to end this client's calls of `publish` to absent nodes.
 ---@param node holt.Node
-function M.hurry(node)
-  local queue = node._batch_queue ---@cast queue -nil
+function M.hurry_publishes(node)
+  local queue = queue_of(node)
   if queue.in_flight > 0 then
-    call(queue, 0, { kind = "hurry" })
+    queue:call(0, { kind = "hurry" })
   end
 end
 

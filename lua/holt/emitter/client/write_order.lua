@@ -5,44 +5,32 @@
 -- A write waits for at most half of its timeout, so that a slow subscriber does not make it fail.
 -- @module holt.emitter.client.write_order
 local core = require("holt.core")
+local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
----@class holt.WriteHold
----@field package node holt.Node
----@field package first_write integer The number of the first write that it keeps back.
----@field package has_ended? boolean
----@field package after? holt.WriteHold
-local Hold = {}
-Hold.__index = Hold
-
 ---@class holt.Node
----@field _first_write_hold? holt.WriteHold
----@field _last_write_hold? holt.WriteHold
+---@field _write_holds? holt.WaitQueue The oldest first. Each has `first_write`, the number of the first write that it keeps back.
 
 ---Keep back the writes that begin from now on.
 ---@param node holt.Node
----@return holt.WriteHold
+---@return table hold
 function M.hold(node)
-  local hold = setmetatable({ node = node, first_write = core.client_next_write(node) }, Hold)
-  if node._first_write_hold then
-    node._last_write_hold.after = hold
-  else
-    node._first_write_hold = hold
-    core.client_hold_writes(node, hold.first_write)
-  end
-  node._last_write_hold = hold
+  node._write_holds = node._write_holds or wait_queue.new()
+  local hold = node._write_holds:push({ first_write = core.client_next_write(node) })
+  core.client_hold_writes(node, node._write_holds.first.first_write)
   return hold
 end
 
----End the hold. It may have ended already.
-function Hold:release()
-  local node = self.node
-  self.has_ended = true
-  while node._first_write_hold and node._first_write_hold.has_ended do
-    node._first_write_hold = node._first_write_hold.after
+---End a hold. It may have ended already.
+---@param node holt.Node
+---@param hold table
+function M.release(node, hold)
+  local holds = hold.queue
+  if holds then
+    holds:remove(hold)
+    core.client_hold_writes(node, holds.first and holds.first.first_write)
   end
-  core.client_hold_writes(node, node._first_write_hold and node._first_write_hold.first_write)
 end
 
 ---Whether a subscriber of this client is running. Such a client must not wait for the subscribers of other clients, because those may be

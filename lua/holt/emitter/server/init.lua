@@ -12,7 +12,8 @@ local wait_queues = require("holt.backend.server.wait_queue")
 
 local M = { later = {} }
 
-local ROUTE, ANSWER = 1, 5 -- seconds until a route to a new subscriber is known; until a subscriber that moves has answered
+local ROUTE_TIMEOUT = 1 -- seconds until a route to a new subscriber is known
+local ANSWER_TIMEOUT = 5 -- seconds until a subscriber that moves has answered
 
 ---@type holt.WaitRules
 local RULES = {
@@ -41,24 +42,25 @@ end
 ---@param events string[]
 ---@param own_id? integer
 ---@param only? integer[] Only the nodes with these ids are in doubt.
----@return string[][] names The other subscribed nodes, for each event.
+---@return table<string, string[]> names The other subscribed nodes, by event.
 function M.later.doubt(asker, name, agreement, events, own_id, only)
   local node, is_meant = asker.node, only and lists.set(only)
   local view = { wait_queues.box(asker, RULES, name, agreement), node = node, name = name, agreement = agreement, is_for_clients = true,
     index = { receivers = {} } }
   local may_send = core.client_may_call(node, asker.connection, requests.SEND_SUBJECT, true)
-  return lists.map(events, function(event)
-    local names = {}
+  local names = {}
+  for _, event in ipairs(events) do
+    names[event] = {}
     for _, receiver in ipairs(must(subscriptions.receivers(view, event))) do
       if receiver.id ~= own_id and (not is_meant or is_meant[receiver.id]) then
-        table.insert(names, receiver.name)
+        table.insert(names[event], receiver.name)
         if may_send then
           missed.note(view, receiver.send_queue)
         end
       end
     end
-    return names
-  end)
+  end
+  return names
 end
 
 ---Whether it is certain that no node answers for the subscriptions under this id. The member calls, so the client needs no right to.
@@ -70,14 +72,14 @@ end
 function M.later.is_gone(asker, name, id)
   must(asker:may_read(name))
   local node, subject = asker.node, send_queue.SUBJECT:format(id)
-  if core.node_call_patiently(node, subject, ROUTE, { name, "", "", false }) ~= nil then
+  if core.node_call_patiently(node, subject, ROUTE_TIMEOUT, { name, "", "", false }) ~= nil then
     return false
   end
-  local _, problem = core.node_call(node, subject, ANSWER)
+  local _, problem = core.node_call(node, subject, ANSWER_TIMEOUT)
   if not problem or problem.code ~= "no_responder" then
     return false
   end
-  return core.cluster_wait(node, "barrier", ANSWER) -- a member that is cut off has no routes
+  return core.cluster_wait(node, "barrier", ANSWER_TIMEOUT) -- a member that is cut off has no routes
 end
 
 ---Wait until the emitter may have been destroyed, so that a subscriber need not follow the subscriptions of all others.
