@@ -6,6 +6,7 @@
 --   close, and those beyond the bound, are a `gap`.
 -- @module holt.emitter.early
 local core = require("holt.core")
+local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
 local scope = require("holt.script.scope")
 
@@ -141,14 +142,12 @@ function M.await_claimed(node)
   end
 end
 
----An event has got a subscriber.
----@param node holt.Node
----@param emitter string
+---Give a new subscriber the events that have waited for it, in a task of their own.
+---@param inbox holt.Inbox
 ---@param event string
----@param deliver fun(batch: string[], contexts: table<integer, string>, origins: string[]) It runs in a task of its own, if
----events have waited.
-function M.release(node, emitter, event, deliver)
-  local backlog = M.is_active(node) and backlog_of(node, emitter, event)
+function M.release(inbox, event)
+  local node = inbox.node
+  local backlog = M.is_active(node) and backlog_of(node, inbox.name, event)
   if not backlog or backlog.state ~= "waiting" then
     return
   elseif not backlog.batch[1] then
@@ -164,7 +163,10 @@ function M.release(node, emitter, event, deliver)
     backlog.contexts = {}
     backlog.origins = {}
     self.claimed = self.claimed - 1
-    deliver(batch, contexts, origins)
+    local _, failures = core.inbox_take(inbox.box, batch, math.huge, contexts, origins)
+    for _, err in pairs(failures and failures.refused or {}) do
+      invoke.log_failure(("%s: a subscriber of emitter '%s'"):format(node.name, inbox.name), err)
+    end
   end)
 end
 

@@ -373,17 +373,6 @@ local function take_early(self, request)
   return heard + (#batch - #others) // 2, by_number, true
 end
 
----Give a new subscriber the events that have waited for it since the start of the script.
----@param event string
-function Inbox:release_early(event)
-  early.release(self.node, self.name, event, function(batch, contexts, origins)
-    local _, failures = core.inbox_take(self.box, batch, math.huge, contexts, origins)
-    for _, err in pairs(failures and failures.refused or NONE) do
-      invoke.log_failure(("%s: a subscriber of emitter '%s'"):format(self.node.name, self.name), err)
-    end
-  end)
-end
-
 ---The handler of the requests that come under this id of the node. holt.emitter.send_queue.requests describes them.
 ---@param node holt.Node
 ---@param id integer

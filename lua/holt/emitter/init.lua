@@ -24,7 +24,7 @@ local M = {}
 
 local OP = object.ops("emitter")
 local MSGPACK = codec.msgpack
-local closed, note_send = subscribing.fail_closed, core.note_send
+local note_send = core.note_send
 
 local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 }, api = { "boolean" },
   stale = { "boolean" }, skip_absent = { "any", only = true, advice = "remove it, because publish always skips absent nodes" } }
@@ -56,9 +56,6 @@ local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 ---@field _pending_subscribers holt.IndexedList By event and function. holt.emitter.subscribing says when a subscriber is pending.
 ---@field sent integer
 ---@field dropped integer
----@field untold integer Dropped events that wait for their warning.
----@field last_untold? string
----@field _may_still_arrive? boolean One of those events may have run, or may yet.
 ---@field _drop_limit? holt.LogLimit
 local Emitter = object.class()
 
@@ -103,7 +100,7 @@ end
 -- Why this handle has no subscription to the event.
 local function fail_unsubscribed(self, event)
   if self.closed then
-    return closed(self)
+    return object.fail(self, "closed", "this handle is closed")
   end
   return errors.fail("not_subscribed", ("emitter '%s': this node does not listen to '%s'"):format(self.name, event))
 end
@@ -179,7 +176,7 @@ local function sending(method)
     end
     note_send(what)
     if self.closed then
-      return closed(self)
+      return object.fail(self, "closed", "this handle is closed")
     end
     local bytes, err = (self.payloads[event] or MSGPACK).encode(...)
     if not bytes then
@@ -207,7 +204,7 @@ Emitter.notify = sending("notify")
 function Emitter:clear(opts)
   local timeout = object.timeout(self, "clear", opts)
   if self.closed then
-    return closed(self)
+    return object.fail(self, "closed", "this handle is closed")
   end
   return subscribing.clear(self, timeout)
 end
@@ -325,16 +322,6 @@ end
 switch_tracing(trace.is_on)
 trace.on_switch(switch_tracing)
 
----@param self holt.SharedEmitter
----@param skips_absent boolean
-local function limit_absence(self, skips_absent)
-  self._skips_absent = skips_absent
-  self._absence_max = skips_absent and self.timeout / 2 or math.huge
-  self._time_limit = false
-  self._detector = absence.of(self.node)
-  self._detector:add_limit(self._absence_max)
-end
-
 ---@param node holt.Node
 ---@param name string
 ---@param given table The checked options.
@@ -359,11 +346,15 @@ local function open(node, name, given, level, skips_absent)
   })
   self.events.advise = advise
   self.payloads, self.inbox, self.index, self.tasks = payloads, inbox.of(node, name), { receivers = {} }, {}
-  self.received, self.sent, self.dropped, self.untold, self._own_subscribers = 0, 0, 0, 0, indexed_list.new(SUBSCRIBER_INDEX)
+  self.received, self.sent, self.dropped, self._own_subscribers = 0, 0, 0, indexed_list.new(SUBSCRIBER_INDEX)
   self._pending_subscribers = indexed_list.new(SUBSCRIBER_INDEX)
   self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - send_queue.FRAME_REST
   self.sender = node.backend.emitter_sender()
-  limit_absence(self, skips_absent)
+  self._skips_absent = skips_absent
+  self._absence_max = skips_absent and self.timeout / 2 or math.huge
+  self._time_limit = false
+  self._detector = absence.of(node)
+  self._detector:add_limit(self._absence_max)
   self.subscriptions = subscriptions.new(self)
   object.bound(self, self.subscriptions.handlers)
   if node.backend.serves_when_opened then

@@ -14,7 +14,6 @@ local wait_queue = require("holt.util.wait_queue")
 local M = {}
 
 local SILENCE_MAX = 1 -- seconds
-local WARNING_PERIOD = 1 -- seconds for which dropped events are gathered for one warning
 
 ---@class holt.PendingEvents: holt.ResourceGroup
 ---@field count integer Events in flight, which a member counts for each subscriber.
@@ -64,7 +63,7 @@ function M.settle(group, count)
   end
 end
 
----An event did not get to a node, or nobody can tell. Without a listener for `dropped` there is at most one warning a second.
+---An event did not get to a node, or nobody can tell. Without a listener for `dropped`, the log gets a warning, with a rate limit.
 ---@param emitter holt.SharedEmitter
 ---@param event string
 ---@param name string Of the node.
@@ -78,26 +77,12 @@ function M.drop(emitter, event, name, err)
   if emitter.events:fire("dropped", event, name, err) then
     return
   end
-  if not emitter._drop_limit then
-    emitter._drop_limit = log_limit.new(emitter.node, ("%s: emitter '%s'"):format(emitter.node.name, emitter.name), "unconfirmed events")
+  local label = ("%s: emitter '%s'"):format(emitter.node.name, emitter.name)
+  emitter._drop_limit = emitter._drop_limit or log_limit.new(emitter.node, label, "unconfirmed events")
+  if emitter._drop_limit:admits(("%s %s"):format(name, err.code)) then
+    local doubt = err.may_have_run and "; it may still arrive, also out of order" or ""
+    core.log("warn", ("%s: the delivery of '%s' to %s was not confirmed; %s%s"):format(label, event, name, tostring(err), doubt))
   end
-  if emitter.untold == 0 and not emitter._drop_limit:admits(("%s %s"):format(name, err.code)) then
-    return
-  end
-  emitter.untold, emitter.last_untold = emitter.untold + 1, ("'%s' to %s: %s"):format(event, name, tostring(err))
-  emitter._may_still_arrive = emitter._may_still_arrive or err.may_have_run
-  if emitter.untold > 1 then
-    return
-  end
-  core.go_quiet(function()
-    core.sleep(WARNING_PERIOD)
-    local events = emitter.untold == 1 and "1 event" or ("%d events"):format(emitter.untold)
-    local text = "%s: emitter '%s': the delivery of %s was not confirmed; the latest was %s%s"
-    local doubt = emitter._may_still_arrive and "; unconfirmed events may still arrive, also out of order" or ""
-    core.log("warn", text:format(emitter.node.name, emitter.name, events, emitter.last_untold, doubt))
-    emitter.untold = 0
-    emitter._may_still_arrive = false
-  end)
 end
 
 ---An event of `notify` was not sent to a node, and the caller gets the error too.

@@ -12,13 +12,12 @@ local progress = require("holt.emitter.send_queue.progress")
 local reports = require("holt.emitter.reports")
 local requests = require("holt.emitter.send_queue.requests")
 local room = require("holt.emitter.send_queue.room")
-local send_queue = require("holt.emitter.send_queue")
 local subscriptions = require("holt.emitter.subscriptions")
 local trace = require("holt.trace")
 
 local M = {}
 
-local receivers_of, EVENT_COST = subscriptions.receivers, send_queue.EVENT_COST
+local receivers_of, EVENT_COST = subscriptions.receivers, requests.EVENT_COST
 local caller_time_left = core.caller_time_left
 local note_publish, callers = core.note_publish, branches.callers
 
@@ -82,11 +81,7 @@ local function skip(self, receivers, absent, on_reply)
   for _, receiver in ipairs(receivers.others) do
     if absent[receiver.send_queue] then
       missed.note(self, receiver.send_queue)
-    end
-    if absent[receiver.send_queue] and present_names[receiver.name] then
-      on_reply(receiver, false)
-    elseif absent[receiver.send_queue] then
-      on_reply(receiver, nil, absence.not_sent(receiver.name))
+      on_reply(receiver, nil, not present_names[receiver.name] and absence.not_sent(receiver.name))
     end
   end
   return lists.filter(receivers.others, is_present)
@@ -95,17 +90,14 @@ end
 -- The publisher's caller cannot wait any longer: report the nodes that owe a reply. Their events stay on their way.
 ---@param request holt.EmitterRequest
 ---@param receivers holt.Receivers
----@param reply_counts table<string, integer> By name, which two clients may share.
-local function abandon(request, receivers, reply_counts)
+---@param has_replied table<holt.Receiver, true>
+local function abandon(request, receivers, has_replied)
   local on_reply = assert(request.on_reply)
-  local receiver_counts = {}
   request.on_reply = function() end
   for _, receiver in ipairs(receivers) do
-    local name = receiver.name
-    receiver_counts[name] = (receiver_counts[name] or 0) + 1
-    if receiver_counts[name] > (reply_counts[name] or 0) then
+    if not has_replied[receiver] then
       local text = "'%s' has not answered before the deadline of the request that publishes; it may have run, or may yet"
-      on_reply(receiver, nil, errors.new("timeout", text:format(name), { node = name, may_have_run = true }))
+      on_reply(receiver, nil, errors.new("timeout", text:format(receiver.name), { node = receiver.name, may_have_run = true }))
     end
   end
 end
@@ -148,24 +140,24 @@ function M.publish_own(self, event, bytes, is_nested, deadline)
   return publish(self.inbox, event, bytes, deadline and time_until(deadline), is_nested)
 end
 
--- Wait for the replies of any number of nodes side by side.
+---Publish to any number of nodes, and wait for their replies side by side. Absent nodes are skipped.
 ---@param self holt.SharedEmitter
 ---@param receivers holt.Receivers
----@param fields any[]
----@param size integer
----@param absent? table<holt.SendQueue, true> These nodes are skipped.
+---@param event string
+---@param bytes string
+---@param is_nested? boolean A subscriber publishes it.
 ---@param deadline? number That of the publisher's caller.
 ---@return string[] handled
 ---@return holt.PublishFailure[]? failures
-local function publish_to_all(self, receivers, fields, size, absent, deadline)
+function M.publish_to(self, receivers, event, bytes, is_nested, deadline)
   local handled = { nil, nil } -- Growing a table costs more than making it with room.
   local failures ---@type holt.PublishFailure[]|nil
   local left, answered = #receivers, core.gate()
-  local reply_counts = deadline and {}
+  local has_replied = deadline and {}
   local function on_reply(receiver, is_heard, err)
     local name = receiver.name
-    if reply_counts then
-      reply_counts[name] = (reply_counts[name] or 0) + 1
+    if has_replied then
+      has_replied[receiver] = true
     end
     if is_heard then
       handled[#handled + 1], self.sent = name, self.sent + 1
@@ -180,33 +172,26 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
     end
   end
   local context = self._context or (trace.is_on and trace.current())
-  local request = { emitter = self, fields = fields, size = size, calls = 0, count = 0, context = context, on_reply = on_reply,
-    absence_max = self._absence_max }
+  local fields = is_nested and { self.name, event, bytes, true, true, true } or { self.name, event, bytes, true, true }
+  local request = { emitter = self, fields = fields, size = #event + #bytes + EVENT_COST, calls = 0, count = 0, context = context,
+    on_reply = on_reply, absence_max = self._absence_max }
+  local may_skip = self._skips_absent and not self._detector.is_quiet
+  local absent = may_skip and self._detector:find_absent(receivers.others, self._absence_max)
   local own = receivers.own
   local others = absent and skip(self, receivers, absent, on_reply) or receivers.others
   local wait <close> = room.send(others, request)
   if own then
-    on_reply(own, M.publish_own(self, fields[2], fields[3], fields[6], deadline))
+    on_reply(own, M.publish_own(self, event, bytes, is_nested, deadline))
   end
   if wait then
     wait:await(function(receiver, err) on_reply(receiver, nil, err) end, deadline)
   end
   if left > 0 and not answered:wait(deadline and time_until(deadline)) then
-    abandon(request, receivers, assert(reply_counts))
+    abandon(request, receivers, assert(has_replied))
   elseif absent and not others[1] then
     core.sleep(TICK) -- A loop that repeats the event must let this node learn that the others are back.
   end
   return handled, failures
-end
-
----For a client: publish to these nodes.
----@type fun(self: any, receivers: holt.Receivers, event: string, bytes: string, is_nested?: boolean, deadline?: number): string[], table?
-function M.publish_to(self, receivers, event, bytes, is_nested, deadline)
-  local fields = { self.name, event, bytes, true, true }
-  fields[6] = is_nested
-  local may_skip = self._skips_absent and not self._detector.is_quiet
-  local absent = may_skip and self._detector:find_absent(receivers.others, self._absence_max) or nil
-  return publish_to_all(self, receivers, fields, #event + #bytes + EVENT_COST, absent, deadline)
 end
 
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
@@ -218,26 +203,23 @@ function M.publish(self, event, bytes)
   if not receivers then
     return nil, problem
   end
-  local fields, size, only = { self.name, event, bytes, true, true }, #event + #bytes + EVENT_COST, receivers[1]
-  if note_publish(callers) then
-    fields[6] = true
-  end
-  local absent
-  if skips_absent and not self._detector.is_quiet then
-    absent = self._detector:find_absent(receivers.others, self._absence_max)
-  end
+  local size, only = #event + #bytes + EVENT_COST, receivers[1]
+  local is_nested = note_publish(callers)
+  local may_skip = skips_absent and not self._detector.is_quiet
+  local absent = may_skip and self._detector:find_absent(receivers.others, self._absence_max)
   local queue = #receivers == 1 and only.send_queue
   local is_own_only = receivers.own and #receivers == 1 and not self.inbox.has_had_serial
   local is_direct = is_own_only or (queue and queue:can_publish(size))
   if absent or deadline or not is_direct then
-    return M.results(publish_to_all(self, receivers, fields, size, absent, deadline))
+    return M.results(M.publish_to(self, receivers, event, bytes, is_nested, deadline))
   end
   -- For one node this task makes the call itself, at three quarters of the cost.
   local is_heard, err
   if queue then
+    local fields = is_nested and { self.name, event, bytes, true, true, true } or { self.name, event, bytes, true, true }
     is_heard, err = queue:publish(self, fields, size)
   else
-    is_heard, err = self.inbox:publish(event, bytes, nil, fields[6])
+    is_heard, err = self.inbox:publish(event, bytes, nil, is_nested)
   end
   local handled = is_heard and { only.name } or {}
   if is_heard then

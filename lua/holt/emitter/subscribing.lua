@@ -10,6 +10,7 @@ local backoff = require("holt.util.backoff")
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local early = require("holt.emitter.early")
 local errors = require("holt.errors")
 local inboxes = require("holt.emitter.inbox")
 local indexed_list = require("holt.util.indexed_list")
@@ -34,13 +35,6 @@ local NONE, EMPTY = {}, indexed_list.EMPTY
 -- The keys of these two tables are the lists of `inbox.subscribers`, so a value lasts as long as its subscription.
 local has_had_script_subscriber = setmetatable({}, { __mode = "k" }) ---@type table<holt.IndexedList, true>
 local latest_meta_writer = setmetatable({}, { __mode = "k" }) ---@type table<holt.IndexedList, thread>
-
----@param self holt.SharedEmitter
----@return nil
----@return holt.Error
-function M.fail_closed(self)
-  return errors.fail("closed", ("this handle of emitter '%s' is closed"):format(self.name))
-end
 
 --- Subscribers ---------------------------------------------------------------------------------------------------------
 
@@ -102,7 +96,7 @@ local function add(subscriber)
   self._own_subscribers:add(subscriber)
   self.inbox:add(subscriber)
   warn_of_kept_subscriber(subscriber)
-  self.inbox:release_early(subscriber.event)
+  early.release(self.inbox, subscriber.event)
 end
 
 ---@param subscriber holt.Subscriber It may have been removed already.
@@ -348,7 +342,7 @@ local function subscribe(subscriber, opts)
     forget_if_gone(self.inbox, event) -- A snapshot may have brought the news that the emitter was destroyed.
   until not self.inbox.writes[event]
   if self.closed then
-    return M.fail_closed(self)
+    return object.fail(self, "closed", "this handle is closed")
   elseif subscriber.has_left then
     return true
   end
@@ -492,7 +486,7 @@ end
 ---@return holt.Error? err
 function M.subscribe(self, event, f, opts)
   if self.closed then
-    return M.fail_closed(self)
+    return object.fail(self, "closed", "this handle is closed")
   end
   local owner = scope.current() or scope.process
   local record = records.of(self.node, "listener", ("emitter '%s' %s"):format(self.name, event), f)
@@ -655,11 +649,8 @@ local function fire_resync(inbox, id, renewals)
   for _, task in ipairs(renewals) do
     task:join()
   end
-  if inbox.node.emitter_id ~= id then -- That session has ended too, and the next one fires the event.
-    return
-  end
-  for _, handle in ipairs(registry.open_objects(inbox.node, "emitter", inbox.name)) do
-    handle.events:fire("resync")
+  if inbox.node.emitter_id == id then -- Otherwise that session has ended too, and the next one fires the event.
+    missed.fire(inbox)
   end
 end
 

@@ -48,9 +48,10 @@ local function entries(node, list)
   end
 end
 
--- The filter for an event that a script names. A value that is no string names none.
+-- The filter for an event that a script names. A value that is no string, or has a zero byte, names none.
 local function filter_for(event)
-  return { event = type(event) == "string" and event or "" }
+  local is_name = type(event) == "string" and not event:find("\0", 1, true)
+  return { event = is_name and event or "" }
 end
 
 ---A node that subscribes to an event.
@@ -335,14 +336,12 @@ end
 local function read_metadata(shared, event)
   local found, only = {}, filter_for(event)
   only.has_meta = true
-  for its_event, _, name, bytes in each(shared, only) do
-    if its_event == event then
-      local meta = object.decode(shared[1], bytes)
-      if meta == nil then
-        meta = core.null
-      end
-      found[name] = meta
+  for _, _, name, bytes in each(shared, only) do
+    local meta = object.decode(shared[1], bytes)
+    if meta == nil then
+      meta = core.null
     end
+    found[name] = meta
   end
   return found
 end
@@ -359,8 +358,8 @@ local function is_subscribed(shared, event, node)
   elseif type(node) == "string" and not node:find(UNNAMED) then
     only.node = node
   end
-  for its_event, _, name in each(shared, only) do
-    if its_event == event and (node == nil or name == node) then
+  for _, _, name in each(shared, only) do
+    if node == nil or name == node then
       return true
     end
   end
@@ -375,10 +374,8 @@ end
 
 local function read_nodes(shared, event)
   local seen = {}
-  for its_event, _, name in each(shared, event == nil and { one_per = "node" } or filter_for(event)) do
-    if event == nil or its_event == event then
-      seen[name] = true
-    end
+  for _, _, name in each(shared, event == nil and { one_per = "node" } or filter_for(event)) do
+    seen[name] = true
   end
   return lists.keys(seen)
 end

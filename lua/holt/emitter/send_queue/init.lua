@@ -19,7 +19,7 @@ local OVERTAKEN = "events of notify have reached %s out of order, because the ro
 local BARRED = "if that node is running but gets no events, check that its certificate allows 'serve _holt.emitter.*'; "
   .. "for a client, check its member's certificate too"
 
-local M = { EVENT_COST = requests.EVENT_COST, STALLED = STALLED, SUBJECT = "_holt.emitter.%016x" }
+local M = { STALLED = STALLED, SUBJECT = "_holt.emitter.%016x" }
 M.FRAME_REST = 512 -- A frame has this many bytes beside the event and the names.
 M.ROLL_REQUEST = { "", "", "", true } -- Any node answers a `publish` for an emitter that it does not have.
 
@@ -356,10 +356,8 @@ local function finish(self, receiver, request, heard, err, is_held)
   end
   if request.on_reply then
     request.on_reply(receiver, heard, err, is_held)
-  elseif heard == true then
-    request.emitter.sent = request.emitter.sent + 1
-  elseif heard or err then
-    request.emitter.sent = request.emitter.sent + (heard or 0)
+  else
+    request.emitter.sent = request.emitter.sent + (heard == true and 1 or heard or 0)
     if err then
       report_drops(request, receiver.name, heard, err)
     end
@@ -403,32 +401,21 @@ function M.send(receivers, request, timeout)
   end
 end
 
--- The waiters whose `publish` gives up on a node that has been absent for so long.
----@type fun(queue: holt.WaitQueue, absence: number, client?: string): table[]
-local function expired_in(queue, absence, client)
-  local expired = {}
-  local entry = queue.first
-  while entry do
-    local absence_max = entry.request.absence_max
-    local is_meant = not client or client == (entry.request.emitter._client or "")
-    if is_meant and absence_max and absence >= absence_max then
-      table.insert(expired, entry)
-    end
-    entry = entry.after
-  end
-  return expired
-end
-
 ---The node has been absent for so many seconds: refuse the unsent events of each `publish` whose limit that reaches.
 ---@param absence number
 ---@param error_for fun(name: string): holt.Error
 ---@param client? string As for `core.node_expire_calls`.
 function Queue:refuse_unsent(absence, error_for, client)
-  for _, waiter in ipairs(expired_in(self.waiters, absence, client)) do
-    self.waiters:wake(waiter, true)
-    missed.note(waiter.request.emitter, self)
-    waiter.request.on_reply(waiter.receiver, nil, error_for(waiter.receiver.name))
-  end
+  self.waiters:wake_all(true, nil, function(waiter)
+    local request = waiter.request
+    local is_meant = not client or client == (request.emitter._client or "")
+    local is_expired = is_meant and request.absence_max and absence >= request.absence_max
+    if is_expired then
+      missed.note(request.emitter, self)
+      request.on_reply(waiter.receiver, nil, error_for(waiter.receiver.name))
+    end
+    return is_expired
+  end)
   self:admit()
 end
 

@@ -223,7 +223,7 @@ local WRITES = {
 
 -- Fields that holt adds to a handle after the script got it. They are set without a look at the caller.
 local ADDED = {}
-for name in ([[alone executor failure_limit has_dead has_read_results holds last_untold
+for name in ([[alone executor failure_limit has_dead has_read_results holds
   not_begun office others was_empty watches]]):gmatch("%S+") do
   ADDED[name] = true
 end
