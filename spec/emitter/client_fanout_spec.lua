@@ -1,4 +1,6 @@
 -- What an event to many subscribers costs the client that sends it.
+local core = require("holt.core")
+local holt = require("holt")
 local test = require("holt.test")
 
 describe("a client that sends to many nodes", function()
@@ -108,21 +110,25 @@ describe("a client that sends to many nodes", function()
     end)
   end)
 
+  -- The member is a real process, because a simulation does not measure memory.
   it("leaves no values at its member if it never asks for an outcome", function()
-    simulate(function(s)
-      s:eval("c2", "assert(news:subscribe('slow', function() holt.sleep(1) end))")
-      local memory = "collectgarbage() collectgarbage() return collectgarbage('count') * 1024"
-      local before = s:eval("n1", memory)
-      assert.is_true(s:eval("c1", [[
-        local core, reply = require("holt.core"), nil
-        for number = 101, 110 do
-          reply = core.node_call_patiently(node, "_holt.emitter.send", 5, { kind = "notify", number = number, member = ..., name = "news",
-            agreement = "", events = { "slow", core.msgpack_encode(("x"):rep(200000)) }, timeout = 4 })
-        end
-        return reply.is_held]], tonumber(s:eval("n1", "node.boot"), 16)))
-      local growth = s:eval("n1", memory) - before
-      assert.is_true(growth < 500000, growth)
-    end)
+    local hub = test.start({ name = "hub", script = 'node = require("holt").node { cluster = { members = 1 } }' })
+    local address = hub:address()
+    local seller <close> = holt.node({ name = "seller", connect = address, cluster = { client = true } })
+    local buyer <close> = holt.node({ name = "buyer", connect = address, cluster = { client = true } })
+    local gate = core.gate()
+    assert(buyer:emitter("news"):subscribe("slow", function() gate:wait() end))
+    assert(seller:emitter("news"):notify("slow"))
+    local memory = "collectgarbage() collectgarbage() return collectgarbage('count') * 1024"
+    local before = hub:eval(memory)
+    local request = { kind = "notify", member = core.client_member(seller), name = "news", agreement = "", timeout = 999,
+      events = { "slow", core.msgpack_encode(("x"):rep(200000)) } }
+    for number = 101, 110 do
+      request.number = number
+      assert(core.node_call_patiently(seller, "_holt.emitter.send", 1000, request).audiences)
+    end
+    test.wait_until("the release of the values", function() return hub:eval(memory) - before < 500000 end)
+    gate:open()
   end)
 
   it("warns that an unconfirmed event may still arrive", function()
