@@ -31,15 +31,14 @@ local TOPICS = {
 [Limits](limits.md) names the values of the label `limit`.]] },
   { "Links", [[
 `holt_slow_receiver_lag_seconds`, `slow` in the status, and the sender's log name a receiver whose [window](limits.md#events)
-is full, and that is two seconds behind or stalled. A backlog that fits into the window is not reported, however old it is. The report ends
-five seconds after the last event that was held up, or when the receiver restarts or cannot be reached.]] },
+is full, and that is two seconds behind or stalled. A backlog that fits into the window is not reported, however old it is.]] },
   { "Handlers", [[
 Up to 200 [handlers](../run/debugging.md) have series of their own; the rest are added up by kind under the name `(others)`.
 Allocated memory counts whether it is kept or not.
 The backlog is absent where [the node cannot know it](../run/debugging.md#kinds-of-handlers).
 Routes, tasks, connections, leaders and hooks may last, so they never raise the alert `hung_handler`.]] },
   { "Cluster", [[
-A scrape reads objects and queues in pages, and the node works on between them, so the figures of two queues may be of different moments.
+A scrape is not atomic, so the figures of two queues may be from different moments.
 The dashboard of a follower shows the lag of members only if the leader runs with `--http` or `--trace`.]] },
   { "Clients", [[
 A member has `holt_cluster_clients`, `holt_cluster_client_sessions` and
@@ -59,7 +58,7 @@ Notes on these figures:
   Neither are the items of a queue that was last read by `pop`, or that has seen nothing but `push`.
 - Counters and histograms begin at 0 when a member starts or gets a snapshot from the leader. A `clear` resets only `failures_total`.
 
-Every queue that has jobs or dead letters has these series, and so do the 1,000 other queues that had jobs last. The histograms of 200
+These series exist for every queue that has jobs or dead letters, and for the 1,000 most recently used others. The histograms of 200
 queues have buckets. `/status` has [the figures](queues.md#jobcounts) under `queues`, and `holt queue counts` prints them.]] },
   { "Workflows", [[
 Numbered steps such as `mail-1` and `mail-2` share the label `mail-*`. After 50 different names, further names are counted as `(other)`.

@@ -2,8 +2,8 @@
 return {
   settings = [[
 A flag of [`holt run`](command-line.md#holt-run) overrides an environment variable, which overrides a topology file, which overrides the
-script. Only the first node of a process is overridden. `node:settings()` shows where each value came from. An unknown option is
-refused, and the message suggests the most similar option. A nil inside a list gets a warning, because it can hide the later items.
+script. Only the first node of a process is overridden. `node:settings()` shows where each value came from. An unknown option raises an
+error.
 
 ## Options of holt.node
 
@@ -41,9 +41,7 @@ A call that takes the option `try` [raises its errors](../use/objects.md#reads-t
 A call that fails returns nil and [an error table](holt.md#error), whose `message` names the cause. A wrong argument or option raises an
 error instead, at the line of the call. `holt explain CODE` prints the advice below.
 
-An option that a call would ignore is wrong, too. A surplus argument at most gets a warning, because functions such as `gsub` and `assert`
-return extra values. A table of options for a call that takes none counts as a surplus argument. Where a call does take options, any table
-is checked as its options.]],
+An option that a call would ignore raises an error too. A surplus argument is ignored, at most with a warning.]],
 
   statuses = [[
 ## Statuses of errors

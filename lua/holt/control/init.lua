@@ -84,7 +84,7 @@ end
 
 ---Run Lua code, an expression or statements. Gives a list of what it returns. It sees the script's globals, `node` and `holt`.
 ---With `exact`, results that the list would change come as `{ exact = text }`, which the test kit reads.
----At a member the code begins after a barrier, unless the request has `at_once`, or is one of holt's own questions.
+---A member first waits until it has all acknowledged writes, unless the request has `at_once`.
 ---@param request { code: string, exact?: boolean, at_once?: boolean }
 function operations.eval(context, request, peer)
   if type(request.code) ~= "string" then

@@ -62,9 +62,8 @@ local Node = {}
 ---@field peers? integer How many other nodes must be linked. A member counts its clients too; a client has one link.
 ---@field timeout? number Default 30.
 
----At a member, wait for a leader; at a client, for a member that serves it; at any other node, for a link to each `connect` address. An
----address that was given up (`attempts` of `connect`) gives `unreachable` until it is retried or its peer is closed.
----Outside a cluster, a timeout names each address without a link, and why.
+---At a member, wait for a leader; at a client, for a member that serves it; at any other node, for a link to each `connect` address. If the
+---node has given an address up after its `attempts`, the call fails with `unreachable`.
 ---
 ---With `peers`, wait for links to that many nodes, whichever side connects, and until an event that is emitted next
 ---[reaches them](../use/events.md#waiting-for-peers). The count replaces the wait for each `connect` address.
@@ -797,10 +796,9 @@ local SharedEmitter = {}
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
----Run `f(...)` at each event of this name, with its own copy of the values. A call that fails leaves no subscriber, so after `unknown`,
----`err:outcome()` fails with `timeout`. With `timeout = math.huge`, the call waits out any outage. See
----docs/use/emitters.md#order-and-concurrency: Calls for one publisher's `notify` events run one at a time, in order, unless `concurrency`
----allows more. With `concurrency = 1`, all calls do.
+---Run `f(...)` at each event of this name, with its own copy of the values. A call that fails leaves no subscriber, even after `unknown`.
+---With `timeout = math.huge`, the call waits out any outage. See docs/use/emitters.md#order-and-concurrency: Calls for one publisher's
+---`notify` events run one at a time, in order, unless `concurrency` allows more. With `concurrency = 1`, all calls do.
 ---@param event string
 ---@param f function
 ---@param options? { meta?: any, timeout?: number, concurrency?: integer } Other nodes can read `meta` in `subscriptions`.

@@ -363,7 +363,7 @@ holt.errors = errors
 ---JSON, in any locale.
 ---
 --- - Integers and floats come back exactly, and `9.0` stays a float.
---- - `decode` gives `codec` for a whole number beyond 64 bits that it would round, in any field. A float's shortest digits pass.
+--- - `decode` fails with `codec` if it would have to round a whole number beyond 64 bits, unless that is how a float is printed.
 --- - `null` is `holt.null`, and nil as an argument of an event.
 --- - A decoded list stays a list, even when it is emptied. Small gaps in a list become `null`; with wide gaps it becomes an object.
 --- - The integer keys of an object are read back as strings. A table with both `7` and `"7"` gives `codec`.
@@ -480,8 +480,7 @@ local schema = {}
 ---Read protobuf messages from a text, or from a .proto file and what it imports; `google/protobuf/…` needs no file. The error `schema`
 ---names line and column.
 ---
----The first schema loads the protobuf library, which doubles the memory of an idle node. `unsupported` says what to install if it is
----missing.
+---The first schema loads the protobuf library, which doubles the memory of an idle node.
 ---@param source string The text, or the path of a file.
 ---@param options? holt.SchemaOptions
 ---@return holt.Schema|nil schema

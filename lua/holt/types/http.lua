@@ -261,8 +261,7 @@ function Socket:messages(options) end
 ---@return holt.Error? err closed, codec, timeout
 function Socket:send(value, is_binary, options) end
 
----Close it, without waiting for the answer. The connection lingers until the other side confirms, for `idle_timeout` at most.
----A client that has sent no message lingers for one second at most.
+---Close it, without waiting for the answer. The connection stays open until the other side confirms, for `idle_timeout` at most.
 ---@param code? integer Default 1000.
 ---@param reason? string
 ---@param options? { timeout?: number } After this time the connection is cut.

@@ -16,8 +16,8 @@ local Queue = {}
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
----Append items atomically. It takes no options. It raises an error for two items if the second has only options of `put`, and shares no
----key with the first. With the handle's `max_batch_bytes` many items take several writes: after a failure, `err.done` of them stay.
+---Append items atomically. For options such as a delay, use `put`. If the handle has `max_batch_bytes`, a large push takes several writes,
+---and after a failure the first `err.done` items stay in the queue.
 ---@param ... any
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, codec, wrong_kind, option_conflict, too_large
@@ -117,8 +117,8 @@ function Queue:pause(options) end
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:resume(options) end
 
----Put the dead letters that are from this queue, or in it, back into the queues that they came from. `id` selects the one letter that
----`get` finds.
+---Move dead letters back to their original queues. Call it on the original queue or on the dead-letter queue. With `id`, only that job is
+---moved.
 ---@param options? { from?: string|string[], id?: string|integer, timeout?: number, fence?: integer } `from`: the original queues.
 ---@return integer|nil count
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, contended, fenced

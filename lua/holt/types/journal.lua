@@ -196,7 +196,7 @@ function Log:skip(position) end
 ---@return holt.Error? err locked, timeout, closed
 function Log:drop_place(name, options) end
 
----After a restore, let the waits time out again that [this journal's groups hold](../use/journal-signals.md#after-a-restore).
+---After a restore, release the workflow timeouts that [this journal's groups hold](../use/journal-signals.md#after-a-restore).
 ---With `forget`, no wait asks any of these groups until its next signal. Use that when you have removed or renamed one.
 ---@param options? { forget?: boolean, timeout?: number }
 ---@return string[]|nil workflows Those that the groups have signaled.

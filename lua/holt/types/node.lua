@@ -135,9 +135,8 @@ function Node:resumed(options) end
 ---linked peer is busy, or such a handler. See docs/use/events.md#backpressure: If one (`err.node`) takes nothing for 30 s, the error is
 ---`stalled`, and the others got the event. For a client, a frozen peer and an own handler, that time is one second.
 ---
----A node without a link, and without an absent peer for which it keeps events, discards an event that none of its handlers receives, and
----counts it in `stats().no_peer`. A node that listens or connects also reports `dropped`, and warns at most once a minute. What a handler
----of that `dropped` raises is only logged at the level `info`.
+---If the node has no peer, linked or absent, and none of its own handlers receives the event, it discards the event and counts it in
+---`stats().no_peer`. A node that listens or connects also reports `dropped`, and warns at most once a minute.
 ---@param subject string Words joined by dots: "order.new".
 ---@param ... any What the handlers get; nil is kept.
 ---@return true|nil ok
@@ -147,8 +146,8 @@ function Node:emit(subject, ...) end
 ---Run `f(...)` for each event of another node whose subject the pattern covers. Events of one origin are handled one at a time, in order,
 ---unless `concurrency` (default 1) allows more. Of the nodes whose handlers have the same `group`, one handles each event.
 ---
----The origin chooses that node, and chooses itself only for what its bridge imports. Each node gets its share in order. A group divides
----the work but not the traffic: each of its nodes, except a client, receives all events, and decodes only its own.
+---That is never the emitting node, except for events that its bridge imports. Each node gets its share in order. A group divides the work
+---but not the traffic: each of its nodes, except a client, receives all events, and decodes only its own.
 ---
 ---With `own = true` the handler also gets the events that this node emits: later, in order, and as copies. It cannot have a `group`.
 ---@param pattern string A subject; `*` is any one word, `>` at the end one or more: `order.*`, `sensor.>`.
@@ -211,15 +210,13 @@ function Node:listen(address) end
 
 ---Link to the node at this address, and again after each loss. The same address gives the same peer.
 ---
----Each attempt looks the name up by the rules of the system; while no name server answers, the last answer counts. The attempt tries a
----further address of the name every 250 ms, and fails after five seconds. An address that failed is tried last for two minutes. `:port`
----and `localhost` are 127.0.0.1 and ::1.
+---Each attempt resolves the name again, tries all its addresses, and fails after five seconds. While no name server answers, the last
+---answer is used. `:port` and `localhost` are 127.0.0.1 and ::1.
 ---
 ---If the name in `host:port` is no longer found, the node tries its last IP address for `buffer_timeout`. There it accepts only a peer
 ---with the same node name as before.
 ---
----Without a link the node warns after three seconds, and then once a minute; `not_holt` means that another program answers. The level
----`info` logs each link that goes up or down.
+---The node warns while it cannot connect, and the level `info` logs each link that goes up or down.
 ---@param address string
 ---@param options? { attempts?: integer } Give up after this many failures in a row. Default: never.
 ---@return holt.Peer|nil peer
@@ -235,8 +232,7 @@ function Node:disconnect() end
 ---Close the node in the steps of a stop: docs/run/reload.md. A second call closes at once. After `unreachable` the node is closed, and
 ---`err.undelivered` is the number of unacknowledged events, summed over the peers, which `dropped` reports too.
 ---
----Calls on a closed node let other tasks run before they give `closed`, so a loop around them ends with its process. If a script raises
----`closed`, `unknown` or `no_quorum` while its node closes, that is logged at the level `info`, and is no failure.
+---While the node closes, a raised `closed`, `unknown` or `no_quorum` does not count as a failure of the script.
 ---@param options? { timeout?: number } After this time the call returns, and the node continues to close.
 ---@return true|nil ok
 ---@return holt.Error? err unreachable, timeout
@@ -307,8 +303,8 @@ function Node:settings() end
 
 ---`node.events`. The events from `joined` on occur only in a cluster.
 ---
----A `gap` comes in the place of the missed events. It comes after later events only if the missed events could still arrive over another
----path, or if no node has reported their loss.
+---A `gap` normally arrives where the missed events would have. It can follow later events if the missed ones could still arrive over
+---another path, or if no node has reported their loss.
 ---@class holt.NodeEvents: holt.Emitter
 local NodeEvents = {}
 

@@ -111,8 +111,8 @@ function Pipe:write(text, options) end
 ---Close it. `stdin` ends after all that was written.
 function Pipe:close() end
 
----Regular files; opening a directory, pipe or device gives `invalid`. Two calls run at a time, so that a slow disk leaves threads for the
----cluster's log. Writes to one path keep their order. A call whose task is canceled may still take effect.
+---Regular files; opening a directory, pipe or device gives `invalid`. At most two calls run at a time. Writes to one path keep their order.
+---A call whose task is canceled may still take effect.
 ---@class holt.Files
 local file = {}
 

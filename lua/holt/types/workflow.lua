@@ -105,7 +105,7 @@ function Node:workflows(options) end
 ---@field state? "open"|"running"|"waiting"|"stuck"|"failing" Only the runs in this state.
 
 ---@class holt.RetryOptions
----@field skip? string Pass over a record that the code lacks, or let a stuck wait time out. A selection takes only the runs that have it.
+---@field skip? string The name of a step that the code lacks, or of a stuck wait, which times out. A selection retries only runs with it.
 ---@field timeout? number Seconds to wait for the cluster, for each run.
 
 ---@class holt.RetrySelection: holt.RetryOptions

@@ -3,7 +3,7 @@ local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.objects.verbs")
 
 return verbs.new("journal release", {
-  summary = "After a restore, let the waits of workflows time out again that the journal's consumer groups hold. Run it when the nodes "
+  summary = "After a restore, release the workflow timeouts that the journal's consumer groups hold back. Run it when the nodes "
     .. "that write the journal are back. Exits with 1 if no group of the journal has signaled a workflow.",
   examples = {
     { "holt journal release scans --node n1", "end the hold after a restore" },

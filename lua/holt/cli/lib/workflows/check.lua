@@ -21,7 +21,7 @@ local verb = {
   name = "workflow check",
   usage = "holt workflow check SCRIPT [options] [-- arguments of the script]",
   summary = "Check that a script can replay all open runs. The check executes no steps, takes no work, and writes nothing to the cluster. "
-    .. "Exits with 1 if any run has a replay mismatch, or if a replay reads a clock, chance or a shared object outside a step.",
+    .. "Exits with 1 if any run has a replay mismatch, or if a replay reads a clock, a random number or a shared object outside a step.",
   examples = {
     { "holt workflow check booking.lua --node n1", "check the script before you deploy it" },
     { "holt workflow check booking.lua --connect 10.0.0.1:7001 --keys ci.keys",
