@@ -105,5 +105,15 @@ describe("holt emitter", function()
     assert.same({ 1, {} }, { code, node:eval("got") })
     assert.matches("call _holt.emitter.*", complaint, 1, true)
     assert.same({ 0, "m", "" }, { as("publisher", { "--allow", "read alerts", "--allow", "call _holt.emitter.*" }, "publish") })
+
+    assert.equal(0, (test.holt("keys", "issue", "deaf", "--dir", folder, "--allow", "use >", "--allow", "write alerts"):wait()))
+    local deaf = test.start { name = "deaf", listen = false, connect = { node }, flags = { "--keys", folder .. "/deaf.keys" }, script = [[
+      node = require("holt").node { cluster = { client = true } }
+      is_subscribed = node:emitter("alerts", { codecs = { photo = "raw" } }):subscribe("fire", print)]] }
+    deaf:wait_for("is_subscribed")
+    code, _, complaint = results_of(test.holt("emitter", "publish", "alerts", "fire", "--control", node.control, TIMEOUT))
+    assert.equal(1, code)
+    assert.matches("the certificate of deaf .* needs: %-%-allow 'serve _holt%.emitter%.%*'", complaint)
+    assert.not_matches("call _holt.emitter.*", complaint, 1, true)
   end)
 end)

@@ -18,11 +18,17 @@ local function judge(answer, request)
   for _, failure in ipairs(answer.failed) do
     term.say("a subscriber at %s has failed: %s", jobs.text(failure.node), failure.error)
   end
+  local is_call_denied = false
   for _, failure in ipairs(answer.silent) do
     local outcome = failure.may_have_run and "may have got the event" or "has not got the event"
     term.say("%s %s: %s [%s]", jobs.text(failure.node), outcome, failure.error, failure.code)
+    if failure.code == "denied" and failure.error:find("may not serve", 1, true) then
+      term.say("the certificate of %s (for a client, also its member's) needs: --allow 'serve _holt.emitter.*'", jobs.text(failure.node))
+    elseif failure.code == "denied" then
+      is_call_denied = true
+    end
   end
-  if lists.find_by(answer.silent, "code", "denied") then
+  if is_call_denied then
     term.say("the certificate of a node that publishes needs: --allow 'call _holt.emitter.*'")
   end
   if lists.find_by(answer.silent, "may_have_run", true) then
