@@ -16,6 +16,7 @@ local LEFT_OUT = {
   ["emitter/emitter_slips"] = HAS_NODES,
   ["emitter/endings"] = HAS_NODES,
   ["emitter/fanout"] = "it starts a member and its clients itself",
+  ["emitter/late_events"] = HAS_CLIENTS,
   ["emitter/missed_events"] = HAS_CLIENTS,
   ["emitter/restored_subscribers"] = HAS_CLIENTS,
   ["emitter/returning_subscribers"] = HAS_CLIENTS,

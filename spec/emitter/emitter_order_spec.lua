@@ -181,7 +181,7 @@ describe("the events of an emitter keep their order", function()
     end)
   end)
 
-  it("or the sender warns, when the subscribed client returns within one round trip", function()
+  it("when the subscribed client returns within one round trip, and `dropped` reports those that were overtaken", function()
     simulate(function(s)
       add_client(s, "buyer", { "n1" })
       s:cut("buyer", { "n2", "n3" })
@@ -192,11 +192,7 @@ describe("the events of an emitter keep their order", function()
       s:run(1.5)
       s:drop("buyer", "n1")
       s:run(10)
-      local heard, is_in_order = s:eval("buyer", "heard"), true
-      for i = 2, #heard do
-        is_in_order = is_in_order and heard[i - 1] < heard[i]
-      end
-      assert.equal(is_in_order, not s:output("n2"):find("have reached buyer out of order"))
+      assert_in_order(s, "buyer", 700, s:eval("n2", "dropped"))
     end)
   end)
 

@@ -15,6 +15,7 @@ local M = {}
 
 local ERROR_BYTES_MAX = 16 * 1024
 local NONE = {}
+local OVERTAKEN = "emitter '%s': a later event of the same publisher has overtaken this one, so it was not handled"
 local MARKER, RESYNC = requests.MARKER, requests.RESYNC
 
 local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
@@ -381,20 +382,27 @@ function M.service(node, id)
   local inboxes = assert(node.inboxes)
   return function(request)
     local is_starting = early.is_active(node)
+    local self = request and (is_starting and M.of(node, request[1]) or inboxes[request[1]]) -- A probe has no request.
+    local is_served = node.emitter_id == id or node.backend.serves_former_ids
+    if self and is_served and request[7] and not missed.admit(self, string.unpack(requests.STAMP, request[7])) then
+      return errors.fail("timeout", OVERTAKEN:format(self.name), { may_have_run = false })
+    end
     local is_notify = request and not request[4]
     if is_starting and is_notify and node.emitter_id == id then
-      return take_early(M.of(node, request[1]), request)
+      return take_early(self, request)
     elseif is_starting then
       early.await_claimed(node)
     end
-    local self = request and inboxes[request[1]] -- A member that only tests whether this node is there sends no request.
-    if not self or node.emitter_id ~= id and not node.backend.serves_former_ids then
+    if not self or not is_served then
       return false, nil, true
     elseif not request[4] then
       return take(self, request, trace.is_on and contexts_of(request))
     elseif request[2] == MARKER then
       return await_marker(self, assert(core.event()))
     elseif request[2] == RESYNC then
+      for boot, number in pairs(request[8] or NONE) do
+        missed.admit(self, boot, number)
+      end
       missed.fire(self)
       return false, nil, true
     end

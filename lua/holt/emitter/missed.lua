@@ -3,6 +3,7 @@
 -- - A member has sent an event that the node has not confirmed. It asks that node to fire `resync`, until the node answers or has no
 --   subscription left. One request for each node and emitter is in flight, however many events it stands for.
 -- - That member may stop before the node is back. So a node also fires `resync` itself after an outage of its own.
+-- - An event that a later one of its publisher has overtaken, as in a member that was frozen, is refused and so counts as missed.
 -- @module holt.emitter.missed
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
@@ -19,6 +20,7 @@ local RETRY_DELAY = 1 -- seconds
 local TIMEOUT_MAX = 8 -- seconds; the timeout of a request doubles up to this, so that requests do not fill a narrow link
 local MERGE_DELAY = 0.1 -- seconds for which the reasons for one `resync` are merged
 local OUTAGE_MIN = 1 -- seconds without a link, after which a client fires `resync`
+local PUBLISHERS_MAX = 4096 -- An inbox knows the highest stamps of this many recent publishers, and of at most twice as many.
 local REPLACED = { wrong_kind = true, option_conflict = true } -- Another object has the emitter's name.
 
 ---@class holt.Node
@@ -26,6 +28,7 @@ local REPLACED = { wrong_kind = true, option_conflict = true } -- Another object
 
 ---@class holt.Inbox
 ---@field is_resync_due? boolean
+---@field stamps? { count: integer, recent: table<integer, integer>, older: table<integer, integer> } The highest numbers, by boot.
 
 ---A node that has yet to be asked to fire `resync`, or to answer.
 ---@class holt.ResyncDebt
@@ -33,6 +36,7 @@ local REPLACED = { wrong_kind = true, option_conflict = true } -- Another object
 ---@field timeout number Of the next request.
 ---@field is_due boolean An event was not confirmed, and no request that stands for it is in flight or was answered.
 ---@field is_asking boolean A request is in flight.
+---@field stamps table<integer, integer> By the boot of a client: the number of its lost batch. No earlier one may run after `resync`.
 
 --- At the subscriber ---------------------------------------------------------------------------------------------------
 
@@ -50,6 +54,24 @@ function M.fire(inbox)
       handle.events:fire("resync")
     end
   end)
+end
+
+---Take note of a stamp. False: a later one of that publisher has come before, and `resync` follows.
+---@type fun(inbox: holt.Inbox, boot: integer, number: integer): boolean
+function M.admit(inbox, boot, number)
+  local stamps = inbox.stamps or { count = 0, recent = {}, older = {} }
+  inbox.stamps = stamps
+  if number < (stamps.recent[boot] or stamps.older[boot] or 0) then
+    M.fire(inbox)
+    return false
+  elseif not stamps.recent[boot] then
+    stamps.count = stamps.count + 1
+  end
+  stamps.recent[boot] = number
+  if stamps.count == PUBLISHERS_MAX then
+    inbox.stamps = { count = 0, recent = {}, older = stamps.recent }
+  end
+  return true
 end
 
 -- A subscriber reads the state again at `resync`, so the event waits until the cluster serves this node.
@@ -118,7 +140,8 @@ local function ask(node, name, debt)
   end
   debt.is_due = false
   debt.is_asking = true
-  local ok, err = core.node_post(node, { debt.subject }, debt.timeout, on_reply, nil, { name, requests.RESYNC, "", true, true, true })
+  local request = { name, requests.RESYNC, "", true, true, true, false, debt.stamps }
+  local ok, err = core.node_post(node, { debt.subject }, debt.timeout, on_reply, nil, request)
   if not ok then
     on_reply(1, nil, err)
   end
@@ -163,7 +186,8 @@ end
 ---The node of this send queue has not confirmed an event of the emitter. This function does not wait.
 ---@param emitter { node: holt.Node, name: string, agreement: string }
 ---@param queue { id: integer, subject: string }
-function M.note(emitter, queue)
+---@param stamp? string Of the batch that a client has lost with its former member.
+function M.note(emitter, queue, stamp)
   local node, name = emitter.node, emitter.name
   node._resync_debts = node._resync_debts or {}
   local debts = node._resync_debts[name]
@@ -172,8 +196,13 @@ function M.note(emitter, queue)
     node._resync_debts[name] = debts
     core.go_uncounted(ask_until_answered, node, name, emitter.agreement, debts)
   end
-  debts[queue.id] = debts[queue.id] or { subject = queue.subject, timeout = RETRY_DELAY, is_due = true, is_asking = false }
-  debts[queue.id].is_due = true
+  local debt = debts[queue.id] or { subject = queue.subject, timeout = RETRY_DELAY, is_due = true, is_asking = false, stamps = {} }
+  debts[queue.id] = debt
+  debt.is_due = true
+  if stamp then
+    local boot, number = string.unpack(requests.STAMP, stamp)
+    debt.stamps[boot] = math.max(number, debt.stamps[boot] or 0)
+  end
 end
 
 return M

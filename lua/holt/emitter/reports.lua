@@ -80,7 +80,7 @@ function M.drop(emitter, event, name, err)
   local label = ("%s: emitter '%s'"):format(emitter.node.name, emitter.name)
   emitter._drop_limit = emitter._drop_limit or log_limit.new(emitter.node, label, "unconfirmed events")
   if emitter._drop_limit:admits(("%s %s"):format(name, err.code)) then
-    local doubt = err.may_have_run and "; it may still arrive, also out of order" or ""
+    local doubt = err.may_have_run and "; it may still arrive" or ""
     core.log("warn", ("%s: the delivery of '%s' to %s was not confirmed; %s%s"):format(label, event, name, tostring(err), doubt))
   end
 end

@@ -172,7 +172,7 @@ function M.publish_to(self, receivers, event, bytes, is_nested, deadline)
     end
   end
   local context = self._context or (trace.is_on and trace.current())
-  local fields = is_nested and { self.name, event, bytes, true, true, true } or { self.name, event, bytes, true, true }
+  local fields = { self.name, event, bytes, true, true, is_nested or false, requests.stamp(self) }
   local request = { emitter = self, fields = fields, size = #event + #bytes + EVENT_COST, calls = 0, count = 0, context = context,
     on_reply = on_reply, absence_max = self._absence_max }
   local may_skip = self._skips_absent and not self._detector.is_quiet
@@ -216,7 +216,7 @@ function M.publish(self, event, bytes)
   -- For one node this task makes the call itself, at three quarters of the cost.
   local is_heard, err
   if queue then
-    local fields = is_nested and { self.name, event, bytes, true, true, true } or { self.name, event, bytes, true, true }
+    local fields = { self.name, event, bytes, true, true, is_nested or false, requests.stamp(self) }
     is_heard, err = queue:publish(self, fields, size)
   else
     is_heard, err = self.inbox:publish(event, bytes, nil, is_nested)

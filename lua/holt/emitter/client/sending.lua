@@ -138,8 +138,9 @@ end
 local function report_failed(batch, err, has_member)
   local emitter, only, events = batch.emitter, batch.request.only, names_of(batch)
   local node, distinct = emitter.node, lists.keys(lists.set(events))
+  local stamp = batch.request.stamp
   local function ask_names(timeout)
-    return ask.call(node, timeout, "emitters.doubt", emitter.name, emitter.agreement, distinct, core.cluster_self(node), only)
+    return ask.call(node, timeout, "emitters.doubt", emitter.name, emitter.agreement, distinct, stamp, core.cluster_self(node), only)
   end
   local subscribers = has_member and ask_names(math.min(emitter.timeout, NAMES_TIMEOUT))
   if not subscribers then
@@ -384,7 +385,7 @@ function Queue:add(emitter, kind, event, bytes, deadline)
     emitter._audiences = emitter._audiences or {}
     self.last = self.last + 1
     local request = { kind = kind, number = self.last, name = emitter.name, agreement = emitter.agreement, events = {},
-      timeout = math.min(emitter.timeout, TIMEOUT_MAX) }
+      timeout = math.min(emitter.timeout, TIMEOUT_MAX), stamp = requests.stamp(emitter) }
     batch = { emitter = emitter, request = request, number = self.last, size = 0, deadline = deadline, answered = core.gate(),
       errors = {}, audience = 0, handled = {}, failures = {} }
     self.unanswered[batch] = true

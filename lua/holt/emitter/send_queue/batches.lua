@@ -40,7 +40,7 @@ function Batch:flush()
   for i = 1, #self.receivers do
     self.receivers[i].send_queue.batch = false
   end
-  send_all(self.receivers, requests.batch(self.emitter, events, self.contexts, self.size))
+  send_all(self.receivers, requests.batch(self.emitter, events, self.contexts, self.stamp, self.size))
   reports.settle(self.pending, count * #self.receivers)
 end
 
@@ -70,6 +70,7 @@ local function open(emitter, receivers)
     emitter = emitter,
     receivers = receivers,
     events = {}, ---@type string[]|nil It has the name and the bytes of each event, until they are sent.
+    stamp = requests.stamp(emitter), -- A later request ends the batch, and has its own stamp by then.
     size = 0,
     size_max = math.min(BATCH_BYTES, emitter.bytes_max),
     pool = assert(emitter.node._send_pool),

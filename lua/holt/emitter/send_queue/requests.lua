@@ -13,7 +13,10 @@
 -- A `publish` of the event RESYNC asks the node to fire `resync`: see holt.emitter.missed. A node of 0.9.0 answers that it has no
 -- subscriber for it.
 --
--- `arrival` numbers the requests that a node has taken, and so shows that one was overtaken on its way. It may be just `true`.
+-- The seventh field of a request with events is its *stamp*: the publisher's boot, and a number that rises with each request. A node
+-- refuses a request that a later one has overtaken (holt.emitter.missed). A node of 0.9.0 neither sends nor reads stamps.
+--
+-- `arrival` numbers the requests that a node has taken, and so shows that one of 0.9.0 took them out of order. It may be just `true`.
 -- Its upper 32 bits identify the process, so two numbers compare only if they agree in those.
 -- A node of 0.9.0 needs the last `true` of a `publish` to expect errors, and a third value in each reply to send batches.
 --
@@ -24,6 +27,7 @@ local core = require("holt.core")
 local EVENT_COST <const> = 256 -- An event takes this many bytes of memory beside its name and its values.
 
 local M = { EVENT_COST = EVENT_COST, MARKER = "\0", RESYNC = "", SEND_SUBJECT = "_holt.emitter.send", BATCH_BYTES = 256 * 1024 }
+M.STAMP = "<i8i8" -- The format of a stamp, for `string.pack`.
 M.CALL_COST = 1536 -- A call takes this many bytes of memory beside its events.
 M.REPLY_TIME = 1 -- A client's call of its member lasts this many seconds longer than the member's calls of the subscribers.
 
@@ -42,10 +46,22 @@ M.REPLY_TIME = 1 -- A client's call of its member lasts this many seconds longer
 ---@field absence_max? number Of a `publish`: see holt.emitter.absence.
 ---@field on_reply? fun(to: holt.Receiver, heard: any, err: any, is_held?: boolean) Of a `publish`, or for a client. It must not wait.
 
+---@class holt.SharedEmitter
+---@field _stamp? string In a sender that stands for a client: the stamp that the client has made.
+
+local stamp_count = 0
+
+---The stamp of a new request. Queue the request before anything waits, so that each node gets the stamps in rising order.
+---@type fun(emitter: holt.SharedEmitter): string
+function M.stamp(emitter)
+  stamp_count = stamp_count + 1
+  return emitter._stamp or string.pack(M.STAMP, tonumber(emitter.node.boot, 16), stamp_count)
+end
+
 ---The request for one event of `notify`.
----@type fun(emitter: holt.SharedEmitter, event: string, bytes: string, context?: string|false): holt.EmitterRequest
-function M.single(emitter, event, bytes, context)
-  local fields = { emitter.name, event, bytes, false }
+---@type fun(emitter: holt.SharedEmitter, event: string, bytes: string, context?: string|false, stamp?: string): holt.EmitterRequest
+function M.single(emitter, event, bytes, context, stamp)
+  local fields = { emitter.name, event, bytes, false, false, false, stamp or M.stamp(emitter) }
   local size = #event + #bytes + EVENT_COST + #(context or "")
   return { emitter = emitter, fields = fields, size = size, calls = 0, count = 1, event = event, context = context }
 end
@@ -64,14 +80,15 @@ end
 ---@param emitter holt.SharedEmitter
 ---@param events string[] The name and the bytes of each.
 ---@param contexts? table<integer, string> Their trace contexts, by number.
+---@param stamp string
 ---@param size? integer
 ---@return holt.EmitterRequest
-function M.batch(emitter, events, contexts, size)
+function M.batch(emitter, events, contexts, stamp, size)
   local count = #events // 2
   if count == 1 then
-    return M.single(emitter, events[1], events[2], contexts and contexts[1])
+    return M.single(emitter, events[1], events[2], contexts and contexts[1], stamp)
   end
-  local fields = { emitter.name, false, false, false, events }
+  local fields = { emitter.name, false, false, false, events, false, stamp }
   local context = contexts and require("holt.trace.bus").pack_contexts(contexts, count)
   return { emitter = emitter, fields = fields, size = size or M.size_of(events), calls = 0, count = count, context = context }
 end

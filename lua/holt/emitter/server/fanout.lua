@@ -157,7 +157,7 @@ end
 ---@return holt.RoomWait|nil
 function Outcome:send(index)
   local sender, group = self.sender, self.groups[index]
-  local request = requests.batch(sender, assert(group.events), group.contexts)
+  local request = requests.batch(sender, assert(group.events), group.contexts, requests.stamp(sender))
   group.events = nil -- The limits of the send queues do not count an outcome, so it must not keep the values.
   local slow = sender.view.slow[sender._client]
   function request.on_reply(receiver, heard, err, is_held)
@@ -319,7 +319,7 @@ local function handle(node, request)
   local calls = node._fanout.calls
   local sender = { node = node, fanout = node._fanout, name = request.name, agreement = request.agreement, sent = 0, call_count = 0,
     timeout = math.max(0, call.left - requests.REPLY_TIME), boot = boot, key = string.pack("jj", boot, request.number or 0),
-    _client = call.origin } ---@type any
+    _client = call.origin, _stamp = request.stamp } ---@type any
   if request.events then
     must(core.caller_may_read(node, boot, request.name))
     if (calls[boot] or 0) >= CALLS_MAX then

@@ -40,10 +40,11 @@ end
 ---@param name string
 ---@param agreement string
 ---@param events string[]
+---@param stamp string Of their batch.
 ---@param own_id? integer
 ---@param only? integer[] Only the nodes with these ids are in doubt.
 ---@return table<string, string[]> names The other subscribed nodes, by event.
-function M.later.doubt(asker, name, agreement, events, own_id, only)
+function M.later.doubt(asker, name, agreement, events, stamp, own_id, only)
   local node, is_meant = asker.node, only and lists.set(only)
   local view = { wait_queues.box(asker, RULES, name, agreement), node = node, name = name, agreement = agreement, is_for_clients = true,
     index = { receivers = {} } }
@@ -55,7 +56,7 @@ function M.later.doubt(asker, name, agreement, events, own_id, only)
       if receiver.id ~= own_id and (not is_meant or is_meant[receiver.id]) then
         table.insert(names[event], receiver.name)
         if may_send then
-          missed.note(view, receiver.send_queue)
+          missed.note(view, receiver.send_queue, stamp)
         end
       end
     end

@@ -35,8 +35,8 @@ bool holt__batch_next(struct holt_buf *rest, struct holt_buf *text) {
 
 bool holt__batch_push(lua_State *L, struct holt_buf payload) {
   static const uint8_t THREE_FALSES[] = {0xc2, 0xc2, 0xc2};
-  struct holt_buf name, text;
-  if (payload.len == 0 || take(&payload, 1).data[0] != 0x95) return false; /* an array of five */
+  struct holt_buf name, text, stamp;
+  if (payload.len == 0 || take(&payload, 1).data[0] != 0x97) return false; /* an array of seven */
   if (!holt__batch_next(&payload, &name) || payload.len <= sizeof THREE_FALSES) return false;
   if (memcmp(take(&payload, sizeof THREE_FALSES).data, THREE_FALSES, sizeof THREE_FALSES) != 0) return false;
   uint8_t type = payload.data[0];
@@ -47,8 +47,12 @@ bool holt__batch_push(lua_State *L, struct holt_buf payload) {
   struct holt__batch batch = {.events = payload, .count = len / 2};
   for (size_t i = 0; i < len; i++)
     if (!holt__batch_next(&payload, &text)) return false;
-  if (payload.len > 0) return false;
-  lua_createtable(L, 5, 1);
+  batch.events.len -= payload.len;
+  if (payload.len == 0 || take(&payload, 1).data[0] != THREE_FALSES[0]) return false;
+  if (!holt__batch_next(&payload, &stamp) || payload.len > 0) return false;
+  lua_createtable(L, 7, 1);
+  lua_pushlstring(L, (const char *)stamp.data, stamp.len);
+  lua_rawseti(L, -2, 7);
   lua_pushlstring(L, (const char *)name.data, name.len);
   lua_rawseti(L, -2, 1);
   *(struct holt__batch *)lua_newuserdatauv(L, sizeof batch, 0) = batch;

@@ -1,0 +1,67 @@
+-- An event that was held up on its way does not reach a subscriber after later events of its publisher. All times are simulated.
+local lists = require("holt.util.lists")
+local missed = require("holt.emitter.missed")
+local test = require("holt.test")
+
+local SCRIPT = [[
+  holt = require "holt"
+  node = holt.node { cluster = { members = 3 } }
+  lots, heard = node:emitter("lots"), {}
+  function subscribe() assert(lots:subscribe("price", function(price) table.insert(heard, price) end)) end
+  function send(method, ...)
+    for _, price in ipairs { ... } do
+      holt.go(lots[method], lots, "price", price)
+    end
+  end
+  lots:on("dropped", function() end)
+  lots:on("resync", function() table.insert(heard, "resync") end)
+]]
+
+-- The seller's member n1 has taken the price 2, and freezes. It thaws after `f`, in which the seller moves to another member.
+local function scenario(name, method, f, expected)
+  local script = test.write("node.lua", SCRIPT)
+  test.sim(name, { script = script, nodes = 3, seeds = 1 }, function(s)
+    s:ready()
+    s:add({ name = "seller", client = true, script = script, connect = { "n1" } })
+    s:eval("n3", "subscribe()")
+    s:eval("seller", "assert(node:ready() and node:barrier() and lots:notify('price', 1))")
+    s:cut("n1", { "n2", "n3" })
+    s:eval("seller", "send(..., 2, 2)", method)
+    s:run(0.05)
+    s:pause("n1")
+    f(s)
+    s:heal()
+    s:resume("n1")
+    s:run(8)
+    local heard = s:eval("n3", "heard")
+    assert.same(expected, lists.filter(heard, function(price) return price ~= "resync" end))
+    assert.equal("resync", heard[#heard])
+  end)
+end
+
+describe("an event that a frozen member holds", function()
+  for _, method in ipairs { "notify", "publish" } do
+    scenario("is not handled after a later " .. method, method, function(s)
+      s:drop("seller", "n1")
+      s:run(2.5)
+      s:eval("seller", "assert(lots[...](lots, 'price', 3))", method)
+    end, { 1, 3 })
+  end
+
+  scenario("is not handled after the resync that stands for a later, lost one", "notify", function(s)
+    s:eval("seller", "send('notify', 3)")
+    s:drop("seller", "n1")
+    s:run(2.5)
+  end, { 1 })
+end)
+
+describe("the stamps that a subscriber keeps", function()
+  it("are those of a bounded number of recent publishers", function()
+    local inbox = { is_resync_due = true }
+    for boot = 1, 20000 do
+      assert(missed.admit(inbox, boot, 2))
+    end
+    assert.is_true(#lists.keys(inbox.stamps.recent) + #lists.keys(inbox.stamps.older) <= 8192)
+    assert.is_false(missed.admit(inbox, 20000 - 4095, 1))
+  end)
+end)
