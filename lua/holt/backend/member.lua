@@ -16,7 +16,6 @@ local registry = require("holt.objects.registry")
 
 ---@class holt.Backend
 ---@field readers? table<string, function> They take the place of the readers of `core` with the same names.
----@field prefetch_items? fun(box: holt.Box, keys: string[]): true|nil, holt.Error? In a client's transaction: ask for entries together.
 local M = {
   may_lead = true,
   reads_locally = true, -- false: a read is a round trip to a member
@@ -52,6 +51,12 @@ end
 ---@type fun(node: holt.Node, timeout: number): boolean|nil, holt.Error?
 function M.await_barrier(node, timeout)
   return core.cluster_wait(node, "barrier", timeout)
+end
+
+---In a transaction: fetch the entries with these keys together, before they are read. A member has them already.
+---@type fun(box: holt.Box, keys: string[]): true|nil, holt.Error?
+function M.prefetch_items()
+  return true
 end
 
 ---Give the next read of this task a time-out. A local read takes no time.
