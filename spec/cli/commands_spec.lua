@@ -81,7 +81,7 @@ describe("the command line", function()
   end)
 
   it("explains the events that report a loss", function()
-    for name, page in pairs { gap = "reconnects", dropped = "reconnects", resync = "lifetimes" } do
+    for name, page in pairs { gap = "reconnects", dropped = "reconnects", resync = "objects" } do
       local code, text = output_of("explain", name)
       assert.equal(0, code)
       assert.matches("^" .. name .. ": .+%.\n%u.+\nManual: .+" .. page, text)
