@@ -66,7 +66,7 @@ local function route_to(node, subject, awaits_stopping)
   elseif state == "none" or state == "silent" then
     return "lost"
   end
-  return state
+  return state --[[@as holt.RouteState]]
 end
 
 --- Suspects ------------------------------------------------------------------------------------------------------------

@@ -354,7 +354,9 @@ end
 local function take_early(self, request)
   local is_batch = not request[2]
   local batch = is_batch and request[5] or { request[2], request[3] }
-  batch = request.count and core.batch_events(batch) or batch
+  if request.count then
+    batch = core.batch_events(request[5])
+  end
   local contexts = trace.is_on and contexts_of(request) or NONE
   local others, numbers = early.keep(self.node, self.name, batch, contexts)
   if #others == #batch then

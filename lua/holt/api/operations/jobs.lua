@@ -361,9 +361,11 @@ local function ack_and_reserve(call, request)
   end
   local queue = call:open("queue", request)
   local dead = queue.internal.dead_letter_queue(queue)
-  local is_denied = dead and not call:may_reach("dead_letters", dead)
-  ---@type any
-  local pending <close> = not is_denied and queue.internal.begin_reserve(queue, request.reserve)
+  local begun
+  if not dead or call:may_reach("dead_letters", dead) then
+    begun = queue.internal.begin_reserve(queue, request.reserve)
+  end
+  local pending <close> = begun
   if not pending then
     return { lost = ack(call, request).lost, jobs = {} }
   end

@@ -28,7 +28,7 @@ local CALLS_MAX = 100000 -- The unanswered requests of one client may have this 
 ---@field views table<string, table> For each emitter: what `subscriptions.receivers` needs of a handle, and `slow` (see `await_turns`).
 ---@field cache_size integer
 ---@field calls table<integer, integer> By the boot of a client: the number of receivers of its unanswered requests.
----@field outcomes table<string, holt.Outcome> The unfinished ones, until the client asks for them or they expire.
+---@field outcomes table<string, holt.BatchOutcome> The unfinished ones, until the client asks for them or they expire.
 
 ---One request. It has the fields of a handle that holt.emitter.sending needs, so that it can stand for one.
 ---@class holt.ClientSender: holt.SharedEmitter
@@ -124,7 +124,7 @@ end
 
 --- The outcome of a batch of notify ------------------------------------------------------------------------------------
 
----@class holt.Outcome
+---@class holt.BatchOutcome
 ---@field sender holt.ClientSender
 ---@field groups holt.EventGroup[]
 ---@field open_count integer The number of calls that have not ended.
