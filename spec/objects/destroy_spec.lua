@@ -148,6 +148,9 @@ describe("an object that is destroyed", function()
     local prices, bills, reads = node:map("prices"), node:map("bills"), {}
     assert(prices:set("fig", 3))
     local destroying = holt.go(prices.destroy, prices) -- both wait for the same barrier, then this goes into the log first
+    if cluster.is_through_clients then -- A client's transaction sends its barrier with its first read, so it would be a round trip ahead.
+      assert(node:barrier())
+    end
     holt.go(node.txn, node, function(t)
       reads[#reads + 1] = t:get(prices, "fig") or "none"
       t:set(bills, "ada", reads[#reads])
