@@ -74,7 +74,8 @@ function Import:add(number, item)
   self.lines[place] = number
   self.bytes = self.bytes + size
   local of = self.objects[#self.objects]
-  local largest, sort = self.largest[of], string.unpack("s1", item)
+  local largest = self.largest[of]
+  local sort = string.unpack("s1", item)
   if sort == "job" then
     local _, job = core.msgpack_decode((select(2, string.unpack("<s1s4", item))))
     import_runs.note(of, job)

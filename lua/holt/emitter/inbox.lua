@@ -16,7 +16,8 @@ local M = {}
 local ERROR_BYTES_MAX = 16 * 1024
 local NONE = {}
 local OVERTAKEN = "emitter '%s': a later event of the same publisher has overtaken this one, so it was not handled"
-local MARKER, RESYNC = requests.MARKER, requests.RESYNC
+local MARKER = requests.MARKER
+local RESYNC = requests.RESYNC
 
 local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
 local inbox_is_idle = core.inbox_is_idle
@@ -384,9 +385,13 @@ function M.service(node, id)
   local inboxes = assert(node.inboxes)
   return function(request)
     local is_starting = early.is_active(node)
-    local self = request and (is_starting and M.of(node, request[1]) or inboxes[request[1]]) -- A probe has no request.
+    local self
+    if request then -- A member that only tests whether this node is there sends no request.
+      self = is_starting and M.of(node, request[1]) or inboxes[request[1]]
+    end
     local is_served = node.emitter_id == id or node.backend.serves_former_ids
-    if self and is_served and request[7] and not missed.admit(self, string.unpack(requests.STAMP, request[7])) then
+    local stamp = self and is_served and request[7]
+    if stamp and not missed.admit(self, string.unpack(requests.STAMP, stamp)) then
       return errors.fail("timeout", OVERTAKEN:format(self.name), { may_have_run = false })
     end
     local is_notify = request and not request[4]

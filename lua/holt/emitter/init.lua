@@ -346,7 +346,10 @@ local function open(node, name, given, level, skips_absent)
   })
   self.events.advise = advise
   self.payloads, self.inbox, self.index, self.tasks = payloads, inbox.of(node, name), { receivers = {} }, {}
-  self.received, self.sent, self.dropped, self._own_subscribers = 0, 0, 0, indexed_list.new(SUBSCRIBER_INDEX)
+  self.received = 0
+  self.sent = 0
+  self.dropped = 0
+  self._own_subscribers = indexed_list.new(SUBSCRIBER_INDEX)
   self._pending_subscribers = indexed_list.new(SUBSCRIBER_INDEX)
   self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - send_queue.FRAME_REST
   self.sender = node.backend.emitter_sender()

@@ -188,7 +188,8 @@ end
 ---@param queue { id: integer, subject: string }
 ---@param stamp? string Of the batch that a client has lost with its former member.
 function M.note(emitter, queue, stamp)
-  local node, name = emitter.node, emitter.name
+  local node = emitter.node
+  local name = emitter.name
   node._resync_debts = node._resync_debts or {}
   local debts = node._resync_debts[name]
   if not debts then

@@ -88,7 +88,8 @@ end
 ---An event of `notify` was not sent to a node, and the caller gets the error too.
 ---@type fun(emitter: holt.SharedEmitter, event: string, name: string, err: holt.Error): holt.Error
 function M.leave_out(emitter, event, name, err)
-  err.node, err.message = name, ("emitter:notify: '%s' to %s: %s"):format(event, name, err.message)
+  err.node = name
+  err.message = ("emitter:notify: '%s' to %s: %s"):format(event, name, err.message)
   M.drop(emitter, event, name, err)
   return err
 end

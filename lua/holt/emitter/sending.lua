@@ -17,7 +17,8 @@ local trace = require("holt.trace")
 
 local M = {}
 
-local receivers_of, EVENT_COST = subscriptions.receivers, requests.EVENT_COST
+local receivers_of = subscriptions.receivers
+local EVENT_COST = requests.EVENT_COST
 local caller_time_left = core.caller_time_left
 local note_publish, callers = core.note_publish, branches.callers
 
@@ -203,7 +204,8 @@ function M.publish(self, event, bytes)
   if not receivers then
     return nil, problem
   end
-  local size, only = #event + #bytes + EVENT_COST, receivers[1]
+  local size = #event + #bytes + EVENT_COST
+  local only = receivers[1]
   local is_nested = note_publish(callers)
   local may_skip = skips_absent and not self._detector.is_quiet
   local absent = may_skip and self._detector:find_absent(receivers.others, self._absence_max)

@@ -139,7 +139,8 @@ end
 ---@return true|nil ok
 ---@return holt.Error? err
 function M.prefetch_items(box, keys)
-  local target, reads = targets.of(box), {}
+  local target = targets.of(box)
+  local reads = {}
   for i, key in ipairs(keys) do
     reads[i] = read_of(target, "object_item", key)
   end

@@ -146,7 +146,8 @@ end
 ---@param send function
 ---@return any ...
 local function await_reply(snapshot, target, send, ...)
-  local series, timeout = snapshot.series, take_timeout(target)
+  local series = snapshot.series
+  local timeout = take_timeout(target)
   if snapshot.failure then
     error(snapshot.failure, 0)
   elseif series.deadline then
@@ -298,7 +299,8 @@ end
 ---@param reads string[]
 ---@param reply string
 local function take_items(snapshot, target, keys, reads, reply)
-  local replies, stamps = {}, {}
+  local replies = {}
+  local stamps = {}
   local at, position = string.unpack("<xi8", reply)
   for i, key in ipairs(keys) do
     local revision, value, turn_flag, expiry_flag

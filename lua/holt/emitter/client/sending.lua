@@ -59,7 +59,8 @@ local TIMEOUT_MAX = 1e6 -- Seconds. A call cannot carry an endless timeout.
 ---@param emitter holt.SharedEmitter
 ---@param counts table<string, integer>
 local function learn_audiences(emitter, counts)
-  local now, audiences = core.now(), assert(emitter._audiences)
+  local now = core.now()
+  local audiences = assert(emitter._audiences)
   if now > (emitter._audiences_pruned_at or 0) + AUDIENCE_TTL then
     emitter._audiences_pruned_at = now
     for event, audience in pairs(audiences) do
@@ -88,7 +89,9 @@ end
 ---@param failure holt.SendFailure|table
 ---@param events string[]
 local function take_failure(batch, failure, events)
-  local emitter, name, err = batch.emitter, failure.name, failure.err
+  local emitter = batch.emitter
+  local name = failure.name
+  local err = failure.err
   if err and not failure.is_heard then
     failure.err = errors.new(err.code, err.message, err) -- It has arrived as a plain table.
   end
@@ -136,8 +139,11 @@ end
 ---@param err holt.Error
 ---@param has_member boolean False if the batch has failed for want of one.
 local function report_failed(batch, err, has_member)
-  local emitter, only, events = batch.emitter, batch.request.only, names_of(batch)
-  local node, distinct = emitter.node, lists.keys(lists.set(events))
+  local emitter = batch.emitter
+  local only = batch.request.only
+  local events = names_of(batch)
+  local node = emitter.node
+  local distinct = lists.keys(lists.set(events))
   local stamp = batch.request.stamp
   local function ask_names(timeout)
     return ask.call(node, timeout, "emitters.doubt", emitter.name, emitter.agreement, distinct, stamp, core.cluster_self(node), only)

@@ -11,7 +11,8 @@ local trace = require("holt.trace")
 
 local M = {}
 
-local BATCH_BYTES, EVENT_COST = requests.BATCH_BYTES, requests.EVENT_COST
+local BATCH_BYTES = requests.BATCH_BYTES
+local EVENT_COST = requests.EVENT_COST
 
 ---@class holt.Batch
 ---@field package list? holt.Receiver[] The receivers of the latest event. An event with the same list takes the fast path.

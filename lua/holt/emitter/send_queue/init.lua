@@ -357,7 +357,9 @@ local function finish(self, receiver, request, heard, err, is_held)
   if request.on_reply then
     request.on_reply(receiver, heard, err, is_held)
   else
-    request.emitter.sent = request.emitter.sent + (heard == true and 1 or heard or 0)
+    if heard then
+      request.emitter.sent = request.emitter.sent + (heard == true and 1 or heard)
+    end
     if err then
       report_drops(request, receiver.name, heard, err)
     end

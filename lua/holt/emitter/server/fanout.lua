@@ -87,7 +87,9 @@ local function group_nodes(request, receivers)
   if #names == 1 then
     return { { receivers = receivers[names[1]], events = request.events, contexts = request.contexts } }
   end
-  local groups_by_name, subscribed, subscribed_by_id = {}, {}, {}
+  local groups_by_name = {}
+  local subscribed = {}
+  local subscribed_by_id = {}
   for _, name in ipairs(names) do
     groups_by_name[name] = {}
     for _, receiver in ipairs(receivers[name]) do
@@ -98,7 +100,8 @@ local function group_nodes(request, receivers)
       table.insert(subscribed_by_id[receiver.id].names, name)
     end
   end
-  local groups, groups_by_key = {}, {}
+  local groups = {}
+  local groups_by_key = {}
   for _, node in ipairs(subscribed) do
     local key = table.concat(node.names, "\0")
     if not groups_by_key[key] then
@@ -156,7 +159,8 @@ end
 ---@param index integer Of a group.
 ---@return holt.RoomWait|nil
 function Outcome:send(index)
-  local sender, group = self.sender, self.groups[index]
+  local sender = self.sender
+  local group = self.groups[index]
   local request = requests.batch(sender, assert(group.events), group.contexts, requests.stamp(sender))
   group.events = nil -- The limits of the send queues do not count an outcome, so it must not keep the values.
   local slow = sender.view.slow[sender._client]
@@ -169,7 +173,8 @@ function Outcome:send(index)
     elseif slow and heard and not is_held then
       slow[receiver.id] = nil
     end
-    self:end_call(index, receiver, err and { [heard and "refused" or "err"] = err })
+    local field = heard and "refused" or "err"
+    self:end_call(index, receiver, err and { [field] = err })
   end
   return room.send(group.receivers, request)
 end
@@ -217,9 +222,11 @@ end
 ---and is not awaited until an event finds it without a backlog.
 ---@param timeout number
 function Outcome:await_turns(timeout)
-  local sender, held = self.sender, self.held
+  local sender = self.sender
+  local held = self.held
   local slow = sender.view.slow
-  local open_count, ended = #held, core.gate()
+  local open_count = #held
+  local ended = core.gate()
   local function on_reply(i, is_heard)
     if not is_heard then
       if not slow[sender._client] then
@@ -243,7 +250,8 @@ end
 --- Requests ------------------------------------------------------------------------------------------------------------
 
 function handlers.notify(sender, request)
-  local receivers, audiences = {}, {}
+  local receivers = {}
+  local audiences = {}
   for i = 1, #request.events, 2 do
     local name = request.events[i]
     receivers[name] = receivers[name] or receivers_of(sender, request, name)
@@ -287,7 +295,8 @@ function handlers.outcome(sender, request)
 end
 
 function handlers.publish(sender, request)
-  local event, bytes = request.events[1], request.events[2]
+  local event = request.events[1]
+  local bytes = request.events[2]
   -- The client has counted `time_left` from the start of its call, and the way here has shortened the timeout by as much.
   local deadline = request.time_left and core.now() + request.time_left - (request.timeout - sender.timeout)
   sender._absence_max = assert(request.absence_max)
@@ -309,7 +318,8 @@ end
 ---@param request holt.SendRequest
 ---@return table reply
 local function handle(node, request)
-  local boot, call = core.request_client(), assert(core.event())
+  local boot = core.request_client()
+  local call = assert(core.event())
   if not boot then
     error(errors.new("denied", ("member '%s' sends events only for its own clients"):format(node.name)))
   elseif request.member ~= tonumber(node.boot, 16) or not node:is_open() then

@@ -45,7 +45,8 @@ end
 ---@param only? integer[] Only the nodes with these ids are in doubt.
 ---@return table<string, string[]> names The other subscribed nodes, by event.
 function M.later.doubt(asker, name, agreement, events, stamp, own_id, only)
-  local node, is_meant = asker.node, only and lists.set(only)
+  local node = asker.node
+  local is_meant = only and lists.set(only)
   local view = { wait_queues.box(asker, RULES, name, agreement), node = node, name = name, agreement = agreement, is_for_clients = true,
     index = { receivers = {} } }
   local may_send = core.client_may_call(node, asker.connection, requests.SEND_SUBJECT, true)

@@ -69,7 +69,10 @@ end
 function M.entries(about, bytes, is_removed)
   local list, codecs = {}, about.codecs
   contents.each_entry(bytes, is_removed, about.now, function(key, value, ttl, is_initial)
-    local content = value and field.write("value", codecs.fields[key] or codecs.value, value) or '"removed":true'
+    local content = '"removed":true'
+    if value then
+      content = field.write("value", codecs.fields[key] or codecs.value, value)
+    end
     if ttl then
       content = content .. "," .. part("ttl", ttl)
     end
