@@ -343,7 +343,7 @@ static void plan_drop(struct holt_wal *wal) {
     op_simple(wal, HOLT_FILE_UNLINK, op_name(wal, number, false));
   op_simple(wal, HOLT_FILE_SYNC_DIR, NULL);
   /* Nobody shall be sent to look for what may be gone in a moment. */
-  while (cut < wal->place_count && wal->places[wal->place_begin + cut].segment < wal->drop_below) cut++;
+  while (cut < wal->place_count && wal->places[cut].segment < wal->drop_below) cut++;
   holt__wal_places_cut_front(wal, cut);
   wal->state.first += cut;
   if (wal->filling.after.first < wal->state.first) wal->filling.after.first = wal->state.first;

@@ -133,7 +133,7 @@ struct holt_wal {
 
   /* Of the entries first..last. */
   struct wal_place *places;
-  size_t place_begin, place_count, place_cap;
+  size_t place_count, place_cap;
 
   struct wal_batch_draft filling, flying;
   uint64_t saved;

@@ -1,6 +1,7 @@
 /* wal_read.c - where each durable entry lies; and the pieces of files that hold entries to be read back. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/assert.h"
 #include "base/mem.h"
@@ -9,33 +10,26 @@
 struct wal_place *holt__wal_place(const struct holt_wal *wal, uint64_t index) {
   HOLT_ASSERT(index >= wal->state.first);
   HOLT_ASSERT(index - wal->state.first < wal->place_count);
-  return &wal->places[wal->place_begin + (index - wal->state.first)];
+  return &wal->places[index - wal->state.first];
 }
 
 void holt__wal_place_push(struct holt_wal *wal, struct wal_place place) {
-  if (wal->place_begin + wal->place_count == wal->place_cap) {
-    if (wal->place_begin > wal->place_cap / 2) { /* the front is empty: move down instead of growing */
-      memmove(wal->places, wal->places + wal->place_begin, wal->place_count * sizeof *wal->places);
-      wal->place_begin = 0;
-    } else {
-      wal->place_cap = wal->place_cap == 0 ? 64 : wal->place_cap * 2;
-      wal->places = holt_realloc(wal->places, wal->place_cap * sizeof *wal->places);
-    }
-  }
-  wal->places[wal->place_begin + wal->place_count++] = place;
+  wal->places = holt_grow(wal->places, wal->place_count, &wal->place_cap, sizeof *wal->places);
+  wal->places[wal->place_count++] = place;
 }
 
+/* The front is cut only when segments are dropped, so moving the rest is cheap. It keeps the size of the
+ * table a matter of the longest log alone, and not of the moment at which the table fills. */
 void holt__wal_places_cut_front(struct holt_wal *wal, size_t count) {
   HOLT_ASSERT(count <= wal->place_count);
-  wal->place_begin += count;
+  if (count == 0) return;
   wal->place_count -= count;
-  if (wal->place_count == 0) wal->place_begin = 0;
+  memmove(wal->places, wal->places + count, wal->place_count * sizeof *wal->places);
 }
 
 void holt__wal_places_cut_back(struct holt_wal *wal, size_t count) {
   HOLT_ASSERT(count <= wal->place_count);
   wal->place_count -= count;
-  if (wal->place_count == 0) wal->place_begin = 0;
 }
 
 /* --- Reading -------------------------------------------------------------------------------------- */
