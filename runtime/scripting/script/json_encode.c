@@ -291,8 +291,9 @@ static int encode_fields(struct encoder *e, int table, const struct holt_codec_p
 
 static int encode_object(struct encoder *e, int table, const struct holt_codec_path *path) {
   struct holt_writer fields = {0};
-  int rc = encode_fields(e, table, path, e->sorts_keys ? &fields : NULL);
-  if (e->sorts_keys) {
+  bool is_sorted = e->sorts_keys;
+  int rc = encode_fields(e, table, path, is_sorted ? &fields : NULL);
+  if (is_sorted) {
     if (rc == 0) sort_fields(e->out, (void *)fields.data, fields.len / sizeof(struct field));
     holt_writer_free(&fields);
   }

@@ -294,7 +294,7 @@ static void a_repeat_gets_a_large_old_value_that_the_map_has_lost(void **state) 
     apply_write(&write);
     struct holt_writer first = {0};
     holt_write_bytes(&first, applied.answer.data, applied.answer.len);
-    assert_int_equal(first.data[first.len / 2], 1);
+    assert_int_equal(applied.answer.data[first.len / 2], 1);
     apply_write(&(struct write){.session = MEMBER_SESSION, .seq = 3, .op = HOLT_OP_CLEAR});
     if (way == HASHED) holt__machine_hash(&machine);
     if (way == LOADED) load_from_snapshot();
