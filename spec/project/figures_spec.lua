@@ -62,7 +62,8 @@ describe("a ratio in the manual", function()
         if own:find("/s$") then
           expected = 1 / expected
         end
-        assert.near(expected, tonumber(ratio), 0.005 + 0.02 * expected, row)
+        local rounding = 0.02 + 0.005 / value_of(own) -- A cell has two decimals at most, so 0.13 can be 4 % off.
+        assert.near(expected, tonumber(ratio), 0.005 + rounding * expected, row)
         count = count + 1
       end
     end
