@@ -377,7 +377,7 @@ local function await_work(self)
   while core.now() < self.wakes do
     self.gate:shut()
     if self.wakes < math.huge then
-      self.gate:wait(self.wakes - core.now())
+      self.gate:wait(math.max(0, self.wakes - core.now()))
     elseif not next(self.waiting) then
       self.gate:wait()
     elseif not core.doze(RETRY_MAX, math.huge, self.gate) then

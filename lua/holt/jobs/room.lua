@@ -329,7 +329,7 @@ local function put_in_turn(queue, opts, encoded, context, sender)
       return nil, found
     end
     turns.refusal = found
-    local may_retry, err = queue.node.backend.await_room(queue, deadline - core.now())
+    local may_retry, err = queue.node.backend.await_room(queue, math.max(0, deadline - core.now()))
     turns.refusal = nil
     if errors.has_code(err, "closed") then
       return object.fail(queue, "closed", "it was closed while a put waited for room; the job was not enqueued")

@@ -169,8 +169,9 @@ function Pool:connect(database, dial, first)
     end
     return line, not self.is_closed and err or nil
   end
-  if self.not_before > core.now() then
-    core.sleep(self.not_before - core.now())
+  local delay = self.not_before - core.now()
+  if delay > 0 then
+    core.sleep(delay)
   end
   while not self.is_closed do
     local line = self.dialer:connect({ self }, self.timeout, attempt)

@@ -179,8 +179,9 @@ local function deliver(self, pair, queue, target, from, to)
       queue.filled:wait()
     end
     local chunk = queue[1]
-    if chunk.due > core.now() then
-      core.sleep(chunk.due - core.now())
+    local delay = chunk.due - core.now()
+    if delay > 0 then
+      core.sleep(delay)
     end
     if not pass(self, from, to) or not write(self, pair, target, chunk.data) then
       queue.is_over = true

@@ -59,7 +59,7 @@ function M.with_keys(copy, map, keys, f)
   repeat
     before = copy.entries
     for _, key in ipairs(keys) do
-      local tree, err = copy:await(core.object_encode(map[1], key, true), deadline - core.now())
+      local tree, err = copy:await(core.object_encode(map[1], key, true), math.max(0, deadline - core.now()))
       if not tree then
         return nil, err
       end
