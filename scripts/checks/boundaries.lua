@@ -56,6 +56,11 @@ local BOUNDARIES = {
     says = "reads JSON with the decoder of scripts, which refuses wide numbers; use holt.util.json_reader",
   },
   {
+    within = { "^lua/holt/" },
+    refuses = { "sleep%([%w_.]+ %- [%l.]*now%(%)%)", ":wait%([%w_.]+ %- [%l.]*now%(%)%)" },
+    says = "waits for a time that is negative once the deadline has passed; use math.max(0, …)",
+  },
+  {
     within = { "^runtime/scripting/binding/" },
     refuses = { '"require"' },
     says = "loads a Lua module; let Lua hand its functions to C",

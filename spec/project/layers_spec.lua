@@ -134,8 +134,9 @@ describe("the check of the layers", function()
     plant("runtime/scripting/binding/planted.c", 'static void load(void) { lua_getglobal(L, "require"); }')
     plant("examples/planted.lua", 'require("holt.core")')
     plant("lua/holt/jobs/timer.lua", "local quiet_until = 0")
+    plant("lua/holt/jobs/late.lua", "core.sleep(due - core.now())")
     fails_with("boundaries", "role.lua:2: asks whether its node is a client", "timer.lua:1: limits a warning with a timer of its own",
-      "proxy.lua:1: uses a field that only the backend of a client has",
+      "proxy.lua:1: uses a field that only the backend of a client has", "late.lua:1: waits for a time that is negative",
       "number.lua:1: copies a number of C", "code.lua: the code 'unheard_of' is not in runtime/base/err.h",
       "kafka.lua: a connector needs spec/outside/conformance/net_conformance_spec.lua", "planted.c:1: loads a Lua module",
       "examples/planted.lua:1: uses holt.core")
