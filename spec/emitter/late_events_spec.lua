@@ -55,13 +55,50 @@ describe("an event that a frozen member holds", function()
   end, { 1 })
 end)
 
+describe("a member's own event that a frozen relay holds", function()
+  for _, method in ipairs { "notify", "publish" } do
+    test.sim("is not handled after its resync, with " .. method, { script = test.write("node.lua", SCRIPT), nodes = 3, seeds = 1 }, function(s)
+      s:ready()
+      s:add({ name = "buyer", client = true, script = test.write("node.lua", SCRIPT), connect = { "n3" } })
+      s:eval("buyer", "assert(node:ready()) subscribe()")
+      s:cut("n1", "n3")
+      s:run(10)
+      s:eval("n1", "assert(node:barrier() and lots:notify('price', 1))")
+      s:run(1)
+      s:cut("n2", "n3")
+      s:eval("n1", "send(..., 2)", method)
+      s:run(0.05)
+      s:pause("n2")
+      s:heal()
+      s:run(15)
+      assert.equal("resync", table.remove(s:eval("buyer", "heard")))
+      s:resume("n2")
+      s:run(8)
+      assert.same({ 1 }, lists.filter(s:eval("buyer", "heard"), function(price) return price ~= "resync" end))
+    end)
+  end
+end)
+
+describe("a client that names another publisher", function()
+  test.sim("gets no event of that one refused", { script = test.write("node.lua", SCRIPT), nodes = 3, clients = 1, seeds = 1 }, function(s)
+    s:ready()
+    s:eval("n3", "subscribe()")
+    local subject = ("_holt.emitter.%016x"):format(s:eval("n3", "node.emitter_id"))
+    local boot = s:eval("n1", "node.boot")
+    local call = "local subject, request = ... return select(2, require('holt.core').node_call_patiently(node, subject, 5, request)).code"
+    assert.equal("denied", s:eval("c1", call, subject, { "lots", "other", "", true, true, false, boot, 1 << 40 }))
+    assert.equal("denied", s:eval("c1", call, subject, { "lots", "", "", true, true, true, false, { [boot] = 1 << 40 } }))
+    assert.same({ "n3" }, s:eval("n1", "assert(node:barrier()) return (lots:publish('price', 1))"))
+  end)
+end)
+
 describe("the stamps that a subscriber keeps", function()
   it("are those of a bounded number of recent publishers", function()
-    local inbox = { is_resync_due = true }
+    local inbox = { is_resync_due = true, recent_stamps = {}, older_stamps = {}, publisher_count = 0 }
     for boot = 1, 20000 do
       assert(missed.admit(inbox, boot, 2))
     end
-    assert.is_true(#lists.keys(inbox.stamps.recent) + #lists.keys(inbox.stamps.older) <= 8192)
+    assert.is_true(#lists.keys(inbox.recent_stamps) + #lists.keys(inbox.older_stamps) <= 8192)
     assert.is_false(missed.admit(inbox, 20000 - 4095, 1))
   end)
 end)

@@ -19,6 +19,7 @@ local OVERTAKEN = "emitter '%s': a later event of the same publisher has overtak
 local MARKER = requests.MARKER
 local RESYNC = requests.RESYNC
 
+local admit = missed.admit
 local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
 local inbox_is_idle = core.inbox_is_idle
 
@@ -130,7 +131,8 @@ function M.of(node, name)
   end
   local self = node.inboxes[name]
   if not self then
-    self = setmetatable({ node = node, name = name, subscribers = {}, entries = {}, writes = {}, count = 0 }, Inbox)
+    self = setmetatable({ node = node, name = name, subscribers = {}, entries = {}, writes = {}, count = 0,
+      recent_stamps = {}, older_stamps = {}, publisher_count = 0 }, Inbox)
     self.audiences = setmetatable({}, { __index = function(_, event) return make_audience(self, event) end })
     local what = ("%s: emitter '%s'"):format(node.name, name)
     self.log_limit = log_limit.new(node, what, "warnings")
@@ -390,8 +392,8 @@ function M.service(node, id)
       self = is_starting and M.of(node, request[1]) or inboxes[request[1]]
     end
     local is_served = node.emitter_id == id or node.backend.serves_former_ids
-    local stamp = self and is_served and request[7]
-    if stamp and not missed.admit(self, string.unpack(requests.STAMP, stamp)) then
+    local publisher = self and is_served and request[7]
+    if publisher and not admit(self, publisher, request[8]) then
       return errors.fail("timeout", OVERTAKEN:format(self.name), { may_have_run = false })
     end
     local is_notify = request and not request[4]
@@ -407,8 +409,8 @@ function M.service(node, id)
     elseif request[2] == MARKER then
       return await_marker(self, assert(core.event()))
     elseif request[2] == RESYNC then
-      for boot, number in pairs(request[8] or NONE) do
-        missed.admit(self, boot, number)
+      for other, stamp in pairs(request[8] or NONE) do
+        admit(self, other, stamp)
       end
       missed.fire(self)
       return false, nil, true

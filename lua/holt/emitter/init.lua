@@ -353,6 +353,7 @@ local function open(node, name, given, level, skips_absent)
   self._pending_subscribers = indexed_list.new(SUBSCRIBER_INDEX)
   self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - send_queue.FRAME_REST
   self.sender = node.backend.emitter_sender()
+  self._publisher = node.boot
   self._skips_absent = skips_absent
   self._absence_max = skips_absent and self.timeout / 2 or math.huge
   self._time_limit = false

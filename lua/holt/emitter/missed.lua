@@ -4,6 +4,7 @@
 --   subscription left. One request for each node and emitter is in flight, however many events it stands for.
 -- - That member may stop before the node is back. So a node also fires `resync` itself after an outage of its own.
 -- - An event that a later one of its publisher has overtaken, as in a member that was frozen, is refused and so counts as missed.
+--   So is an unconfirmed event that its own request for `resync` has overtaken.
 -- @module holt.emitter.missed
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
@@ -28,7 +29,9 @@ local REPLACED = { wrong_kind = true, option_conflict = true } -- Another object
 
 ---@class holt.Inbox
 ---@field is_resync_due? boolean
----@field stamps? { count: integer, recent: table<integer, integer>, older: table<integer, integer> } The highest numbers, by boot.
+---@field recent_stamps table<string, integer> The highest stamp of each recent publisher.
+---@field older_stamps table<string, integer> The former `recent_stamps`.
+---@field publisher_count integer How many publishers have ever been added to `recent_stamps`.
 
 ---A node that has yet to be asked to fire `resync`, or to answer.
 ---@class holt.ResyncDebt
@@ -36,7 +39,7 @@ local REPLACED = { wrong_kind = true, option_conflict = true } -- Another object
 ---@field timeout number Of the next request.
 ---@field is_due boolean An event was not confirmed, and no request that stands for it is in flight or was answered.
 ---@field is_asking boolean A request is in flight.
----@field stamps table<integer, integer> By the boot of a client: the number of its lost batch. No earlier one may run after `resync`.
+---@field stamps table<string, integer> By publisher: the lowest stamp that may run after `resync`. Earlier ones may be on their way.
 
 --- At the subscriber ---------------------------------------------------------------------------------------------------
 
@@ -57,19 +60,21 @@ function M.fire(inbox)
 end
 
 ---Take note of a stamp. False: a later one of that publisher has come before, and `resync` follows.
----@type fun(inbox: holt.Inbox, boot: integer, number: integer): boolean
-function M.admit(inbox, boot, number)
-  local stamps = inbox.stamps or { count = 0, recent = {}, older = {} }
-  inbox.stamps = stamps
-  if number < (stamps.recent[boot] or stamps.older[boot] or 0) then
+---@type fun(inbox: holt.Inbox, publisher: string, stamp: integer): boolean
+function M.admit(inbox, publisher, stamp)
+  local recent = inbox.recent_stamps
+  local highest = recent[publisher]
+  if stamp < (highest or inbox.older_stamps[publisher] or 0) then
     M.fire(inbox)
     return false
-  elseif not stamps.recent[boot] then
-    stamps.count = stamps.count + 1
   end
-  stamps.recent[boot] = number
-  if stamps.count == PUBLISHERS_MAX then
-    inbox.stamps = { count = 0, recent = {}, older = stamps.recent }
+  recent[publisher] = stamp
+  if not highest then
+    inbox.publisher_count = inbox.publisher_count + 1
+    if inbox.publisher_count % PUBLISHERS_MAX == 0 then
+      inbox.older_stamps = recent
+      inbox.recent_stamps = {}
+    end
   end
   return true
 end
@@ -133,6 +138,9 @@ local function ask(node, name, debt)
     debt.is_asking = false
     if is_heard ~= nil then
       debt.timeout = RETRY_DELAY
+    elseif err.code == "too_large" then -- The event `resync` matters more than the stamps.
+      debt.is_due = true
+      debt.stamps = {}
     elseif err.code ~= "denied" then
       debt.is_due = true
       debt.timeout = math.min(2 * debt.timeout, TIMEOUT_MAX)
@@ -184,9 +192,9 @@ local function ask_until_answered(node, name, agreement, debts)
 end
 
 ---The node of this send queue has not confirmed an event of the emitter. This function does not wait.
----@param emitter { node: holt.Node, name: string, agreement: string }
+---@param emitter { node: holt.Node, name: string, agreement: string, _publisher: string }
 ---@param queue { id: integer, subject: string }
----@param stamp? string Of the batch that a client has lost with its former member.
+---@param stamp? integer That of the request, if it may still be on its way.
 function M.note(emitter, queue, stamp)
   local node = emitter.node
   local name = emitter.name
@@ -201,8 +209,7 @@ function M.note(emitter, queue, stamp)
   debts[queue.id] = debt
   debt.is_due = true
   if stamp then
-    local boot, number = string.unpack(requests.STAMP, stamp)
-    debt.stamps[boot] = math.max(number, debt.stamps[boot] or 0)
+    debt.stamps[emitter._publisher] = math.max(stamp + 1, debt.stamps[emitter._publisher] or 0)
   end
 end
 

@@ -19,6 +19,7 @@ local M = {}
 
 local receivers_of = subscriptions.receivers
 local EVENT_COST = requests.EVENT_COST
+local next_stamp = requests.stamp
 local caller_time_left = core.caller_time_left
 local note_publish, callers = core.note_publish, branches.callers
 
@@ -173,9 +174,10 @@ function M.publish_to(self, receivers, event, bytes, is_nested, deadline)
     end
   end
   local context = self._context or (trace.is_on and trace.current())
-  local fields = { self.name, event, bytes, true, true, is_nested or false, requests.stamp(self) }
-  local request = { emitter = self, fields = fields, size = #event + #bytes + EVENT_COST, calls = 0, count = 0, context = context,
-    on_reply = on_reply, absence_max = self._absence_max }
+  local stamp = next_stamp(self)
+  local fields = { self.name, event, bytes, true, true, is_nested or false, self._publisher, stamp }
+  local request = { emitter = self, stamp = stamp, fields = fields, size = #event + #bytes + EVENT_COST, calls = 0, count = 0,
+    context = context, on_reply = on_reply, absence_max = self._absence_max }
   local may_skip = self._skips_absent and not self._detector.is_quiet
   local absent = may_skip and self._detector:find_absent(receivers.others, self._absence_max)
   local own = receivers.own
@@ -218,7 +220,8 @@ function M.publish(self, event, bytes)
   -- For one node this task makes the call itself, at three quarters of the cost.
   local is_heard, err
   if queue then
-    local fields = { self.name, event, bytes, true, true, is_nested or false, requests.stamp(self) }
+    local stamp = next_stamp(self)
+    local fields = { self.name, event, bytes, true, true, is_nested or false, self._publisher, stamp }
     is_heard, err = queue:publish(self, fields, size)
   else
     is_heard, err = self.inbox:publish(event, bytes, nil, is_nested)

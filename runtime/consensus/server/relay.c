@@ -447,6 +447,16 @@ static void on_end(struct holt_relayed *base) {
   free(relayed);
 }
 
+/* Only members write the stamps that order an emitter's events, or one client could have the events of
+ * another refused. A client of 0.9.0 calls subscribers itself, with an array of at most five fields. */
+static bool may_have_stamp(const struct holt_wire_call *wire) {
+  enum { MSGPACK = 1 };                              /* The number of that codec in a CALL. */
+  enum { EMPTY_ARRAY = 0x90, ARRAY_OF_FIVE = 0x95 }; /* The first bytes of these in MessagePack. */
+  if (wire->payload.len == 0 || holt_emitter_subject_id(wire->subject) == 0) return false;
+  uint8_t type = wire->payload.data[0];
+  return wire->codec != MSGPACK || type < EMPTY_ARRAY || type > ARRAY_OF_FIVE;
+}
+
 static void on_request(void *arg, struct holt_edge *from, const struct holt_wire_call *wire) {
   struct holt_relay *relay = arg;
   struct client *client = from->is_neighbour ? NULL : from->data[HOLT_LAYER_RELAY];
@@ -478,6 +488,8 @@ static void on_request(void *arg, struct holt_edge *from, const struct holt_wire
   if (holt_overlay_is_closed(relay->overlay) ||
       (client == NULL && outage(relay, wire->subject, &(uint64_t){0}) != NULL))
     holt_call_abandon(relayed->call);
+  else if (client != NULL && may_have_stamp(wire))
+    holt_call_fail(relayed->call, HOLT_EDENIED, false, "only members may send this request to a subscriber");
   else if (is_full)
     holt_call_fail(relayed->call, HOLT_ELIMIT, false,
                    "the requests of clients that wait for their answers there have reached their memory "

@@ -352,7 +352,7 @@ local function finish(self, receiver, request, heard, err, is_held)
     self:explain_timeout(err)
   end
   if heard == nil or (err and request.count > 0) then
-    missed.note(request.emitter, self)
+    missed.note(request.emitter, self, heard == nil and err.may_have_run and request.stamp or nil)
   end
   if request.on_reply then
     request.on_reply(receiver, heard, err, is_held)
@@ -421,7 +421,7 @@ function Queue:refuse_unsent(absence, error_for, client)
   self:admit()
 end
 
--- A call that a task waits for: { queue, size, is_heard, emitter }.
+-- A call that a task waits for: { queue, size, is_heard, emitter, stamp }.
 local Call = {}
 
 function Call:__close()
@@ -430,7 +430,7 @@ function Call:__close()
   end_call(queue, pool, self[2], self[3])
   pool.bytes = pool.bytes - self[2]
   if self[3] == nil then
-    missed.note(self[4], queue)
+    missed.note(self[4], queue, self[5])
   end
   if queue.waiters.count > 0 or pool.turns.count > 0 then
     queue:wake_waiters()
@@ -457,7 +457,7 @@ function Queue:publish(emitter, fields, size)
   end
   self.bytes = self.bytes + size + CALL_COST
   pool.bytes = pool.bytes + size + CALL_COST
-  local call <close> = setmetatable({ self, size, nil, emitter }, Call)
+  local call <close> = setmetatable({ self, size, nil, emitter, fields[8] }, Call)
   local is_heard, err = node_call_patiently(pool.node, self.subject, emitter.timeout, fields, emitter._absence_max)
   call[3] = is_heard
   if is_heard == nil then

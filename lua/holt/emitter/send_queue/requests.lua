@@ -13,8 +13,8 @@
 -- A `publish` of the event RESYNC asks the node to fire `resync`: see holt.emitter.missed. A node of 0.9.0 answers that it has no
 -- subscriber for it.
 --
--- The seventh field of a request with events is its *stamp*: the publisher's boot, and a number that rises with each request. A node
--- refuses a request that a later one has overtaken (holt.emitter.missed). A node of 0.9.0 neither sends nor reads stamps.
+-- The seventh field of a request with events names its publisher. The eighth is its *stamp*, which rises with each request of that
+-- publisher. A node refuses a request that a later one has overtaken (holt.emitter.missed). A node of 0.9.0 has no stamps.
 --
 -- `arrival` numbers the requests that a node has taken, and so shows that one of 0.9.0 took them out of order. It may be just `true`.
 -- Its upper 32 bits identify the process, so two numbers compare only if they agree in those.
@@ -27,13 +27,13 @@ local core = require("holt.core")
 local EVENT_COST <const> = 256 -- An event takes this many bytes of memory beside its name and its values.
 
 local M = { EVENT_COST = EVENT_COST, MARKER = "\0", RESYNC = "", SEND_SUBJECT = "_holt.emitter.send", BATCH_BYTES = 256 * 1024 }
-M.STAMP = "<i8i8" -- The format of a stamp, for `string.pack`.
 M.CALL_COST = 1536 -- A call takes this many bytes of memory beside its events.
 M.REPLY_TIME = 1 -- A client's call of its member lasts this many seconds longer than the member's calls of the subscribers.
 
 ---One event or one batch, for any number of nodes.
 ---@class holt.EmitterRequest
 ---@field emitter holt.SharedEmitter
+---@field stamp integer
 ---@field fields? any[] As in the table above. A sender that has no further use for them removes them.
 ---@field payload? userdata The encoded fields, while there are calls and later ones may follow.
 ---@field has_waiters? boolean
@@ -47,23 +47,31 @@ M.REPLY_TIME = 1 -- A client's call of its member lasts this many seconds longer
 ---@field on_reply? fun(to: holt.Receiver, heard: any, err: any, is_held?: boolean) Of a `publish`, or for a client. It must not wait.
 
 ---@class holt.SharedEmitter
----@field _stamp? string In a sender that stands for a client: the stamp that the client has made.
+---@field _publisher string The boot of this node. In a sender that stands for a client, it is the result of `client_publisher`.
+---@field _stamp? integer In a sender that stands for a client: the stamp that the client has made.
+
+---A member makes this from what it knows of its client, so that no client can raise the stamps of another publisher.
+---@type fun(name: string, boot: string): string
+function M.client_publisher(name, boot)
+  return boot .. name
+end
 
 local stamp_count = 0
 
 ---The stamp of a new request. Queue the request before anything waits, so that each node gets the stamps in rising order.
----@type fun(emitter: holt.SharedEmitter): string
+---@type fun(emitter: holt.SharedEmitter): integer
 function M.stamp(emitter)
   stamp_count = stamp_count + 1
-  return emitter._stamp or string.pack(M.STAMP, tonumber(emitter.node.boot, 16), stamp_count)
+  return emitter._stamp or stamp_count
 end
 
 ---The request for one event of `notify`.
----@type fun(emitter: holt.SharedEmitter, event: string, bytes: string, context?: string|false, stamp?: string): holt.EmitterRequest
+---@type fun(emitter: holt.SharedEmitter, event: string, bytes: string, context?: string|false, stamp?: integer): holt.EmitterRequest
 function M.single(emitter, event, bytes, context, stamp)
-  local fields = { emitter.name, event, bytes, false, false, false, stamp or M.stamp(emitter) }
+  stamp = stamp or M.stamp(emitter)
+  local fields = { emitter.name, event, bytes, false, false, false, emitter._publisher, stamp }
   local size = #event + #bytes + EVENT_COST + #(context or "")
-  return { emitter = emitter, fields = fields, size = size, calls = 0, count = 1, event = event, context = context }
+  return { emitter = emitter, stamp = stamp, fields = fields, size = size, calls = 0, count = 1, event = event, context = context }
 end
 
 ---@param events string[] The name and the bytes of each.
@@ -80,7 +88,7 @@ end
 ---@param emitter holt.SharedEmitter
 ---@param events string[] The name and the bytes of each.
 ---@param contexts? table<integer, string> Their trace contexts, by number.
----@param stamp string
+---@param stamp integer
 ---@param size? integer
 ---@return holt.EmitterRequest
 function M.batch(emitter, events, contexts, stamp, size)
@@ -88,9 +96,10 @@ function M.batch(emitter, events, contexts, stamp, size)
   if count == 1 then
     return M.single(emitter, events[1], events[2], contexts and contexts[1], stamp)
   end
-  local fields = { emitter.name, false, false, false, events, false, stamp }
+  local fields = { emitter.name, false, false, false, events, false, emitter._publisher, stamp }
   local context = contexts and require("holt.trace.bus").pack_contexts(contexts, count)
-  return { emitter = emitter, fields = fields, size = size or M.size_of(events), calls = 0, count = count, context = context }
+  size = size or M.size_of(events)
+  return { emitter = emitter, stamp = stamp, fields = fields, size = size, calls = 0, count = count, context = context }
 end
 
 ---The names of a request's events of `notify`, in order.

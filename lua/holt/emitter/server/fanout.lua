@@ -329,7 +329,8 @@ local function handle(node, request)
   local calls = node._fanout.calls
   local sender = { node = node, fanout = node._fanout, name = request.name, agreement = request.agreement, sent = 0, call_count = 0,
     timeout = math.max(0, call.left - requests.REPLY_TIME), boot = boot, key = string.pack("jj", boot, request.number or 0),
-    _client = call.origin, _stamp = request.stamp } ---@type any
+    _client = call.origin, _stamp = math.tointeger(request.stamp or 0) } ---@type any
+  sender._publisher = requests.client_publisher(call.origin, ("%016x"):format(boot))
   if request.events then
     must(core.caller_may_read(node, boot, request.name))
     if (calls[boot] or 0) >= CALLS_MAX then

@@ -40,15 +40,16 @@ end
 ---@param name string
 ---@param agreement string
 ---@param events string[]
----@param stamp string Of their batch.
+---@param stamp integer Of their batch.
 ---@param own_id? integer
 ---@param only? integer[] Only the nodes with these ids are in doubt.
 ---@return table<string, string[]> names The other subscribed nodes, by event.
 function M.later.doubt(asker, name, agreement, events, stamp, own_id, only)
   local node = asker.node
   local is_meant = only and lists.set(only)
+  local publisher = requests.client_publisher(core.client_identity(node, asker.connection))
   local view = { wait_queues.box(asker, RULES, name, agreement), node = node, name = name, agreement = agreement, is_for_clients = true,
-    index = { receivers = {} } }
+    index = { receivers = {} }, _publisher = publisher }
   local may_send = core.client_may_call(node, asker.connection, requests.SEND_SUBJECT, true)
   local names = {}
   for _, event in ipairs(events) do
@@ -57,7 +58,7 @@ function M.later.doubt(asker, name, agreement, events, stamp, own_id, only)
       if receiver.id ~= own_id and (not is_meant or is_meant[receiver.id]) then
         table.insert(names[event], receiver.name)
         if may_send then
-          missed.note(view, receiver.send_queue, stamp)
+          missed.note(view, receiver.send_queue, math.tointeger(stamp))
         end
       end
     end

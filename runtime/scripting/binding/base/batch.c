@@ -33,10 +33,25 @@ bool holt__batch_next(struct holt_buf *rest, struct holt_buf *text) {
   return true;
 }
 
+/* Whether `rest` is one integer that is not negative, and nothing else. */
+static bool read_stamp(struct holt_buf rest, uint64_t *stamp) {
+  if (rest.len == 0) return false;
+  uint8_t type = take(&rest, 1).data[0];
+  if (type < 0x80) { /* positive fixint */
+    *stamp = type;
+    return rest.len == 0;
+  }
+  if (type < 0xcc || type > 0xcf || rest.len != (size_t)1 << (type - 0xcc)) return false; /* uint 8 to 64 */
+  *stamp = 0;
+  for (size_t i = 0; i < rest.len; i++) *stamp = *stamp << 8 | rest.data[i];
+  return true;
+}
+
 bool holt__batch_push(lua_State *L, struct holt_buf payload) {
   static const uint8_t THREE_FALSES[] = {0xc2, 0xc2, 0xc2};
-  struct holt_buf name, text, stamp;
-  if (payload.len == 0 || take(&payload, 1).data[0] != 0x97) return false; /* an array of seven */
+  struct holt_buf name, text, publisher;
+  uint64_t stamp;
+  if (payload.len == 0 || take(&payload, 1).data[0] != 0x98) return false; /* an array of eight */
   if (!holt__batch_next(&payload, &name) || payload.len <= sizeof THREE_FALSES) return false;
   if (memcmp(take(&payload, sizeof THREE_FALSES).data, THREE_FALSES, sizeof THREE_FALSES) != 0) return false;
   uint8_t type = payload.data[0];
@@ -49,10 +64,12 @@ bool holt__batch_push(lua_State *L, struct holt_buf payload) {
     if (!holt__batch_next(&payload, &text)) return false;
   batch.events.len -= payload.len;
   if (payload.len == 0 || take(&payload, 1).data[0] != THREE_FALSES[0]) return false;
-  if (!holt__batch_next(&payload, &stamp) || payload.len > 0) return false;
-  lua_createtable(L, 7, 1);
-  lua_pushlstring(L, (const char *)stamp.data, stamp.len);
+  if (!holt__batch_next(&payload, &publisher) || !read_stamp(payload, &stamp)) return false;
+  lua_createtable(L, 8, 1);
+  lua_pushlstring(L, (const char *)publisher.data, publisher.len);
   lua_rawseti(L, -2, 7);
+  lua_pushinteger(L, (lua_Integer)stamp);
+  lua_rawseti(L, -2, 8);
   lua_pushlstring(L, (const char *)name.data, name.len);
   lua_rawseti(L, -2, 1);
   *(struct holt__batch *)lua_newuserdatauv(L, sizeof batch, 0) = batch;

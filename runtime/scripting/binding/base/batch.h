@@ -1,5 +1,5 @@
 /* batch.h - the request with a batch of `emitter:notify`:
- * { emitter, false, false, false, events, false, stamp }.
+ * { emitter, false, false, false, events, false, publisher, stamp }.
  *
  * Its events stay in MessagePack until the inbox copies them, so they make no garbage in Lua. */
 #ifndef HOLT_BINDING_BASE_BATCH_H
