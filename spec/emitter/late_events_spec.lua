@@ -57,9 +57,10 @@ end)
 
 describe("a member's own event that a frozen relay holds", function()
   for _, method in ipairs { "notify", "publish" } do
-    test.sim("is not handled after its resync, with " .. method, { script = test.write("node.lua", SCRIPT), nodes = 3, seeds = 1 }, function(s)
+    local script = test.write("node.lua", SCRIPT)
+    test.sim("is not handled after its resync, with " .. method, { script = script, nodes = 3, seeds = 1 }, function(s)
       s:ready()
-      s:add({ name = "buyer", client = true, script = test.write("node.lua", SCRIPT), connect = { "n3" } })
+      s:add({ name = "buyer", client = true, script = script, connect = { "n3" } })
       s:eval("buyer", "assert(node:ready()) subscribe()")
       s:cut("n1", "n3")
       s:run(10)
