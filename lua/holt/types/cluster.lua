@@ -11,8 +11,8 @@ local Node = {}
 ---A client without a name takes that of the first cluster that it connects to, and keeps it until it restarts.
 ---@field name? string Default "default".
 ---@field members? integer The number of new nodes that bootstrap the cluster.
----@field join? string|string[] Join the cluster whose members listen at these addresses. Works beside `members` and `connect`.
----A member stands for election after no contact with a leader for a random one to two times this many seconds.
+---@field join? string|string[] Join the cluster whose members listen at these addresses. Combines with `members` and `connect`.
+---A member stands for election after this many seconds without a leader, times a random factor from 1 to 2.
 ---@field election_timeout? number Default 0.5.
 ---@field heartbeat? number Seconds between the leader's heartbeats. Default 0.05.
 ---`false`: the member votes but does not stand for election, except to pass on committed entries that only it has. Allowed for at most half
@@ -20,12 +20,12 @@ local Node = {}
 ---@field can_lead? boolean Default true.
 ---With `members = 1` and an empty data directory: [bootstrap](../run/members.md#bootstrap-or-join) even if no node answers at a seed.
 ---@field begin_alone? boolean Default false.
----`false`: a learner, which receives everything and has no vote. This counts when the node joins: to make a voter a learner, also remove
----it. `true` also gives a vote to a [one-off script](../run/members.md#one-off-scripts).
+---`false`: a learner, which receives everything and has no vote. It applies when the node joins, so to demote a voter, also remove it from
+---the cluster. `true` also gives a vote to a [one-off script](../run/members.md#one-off-scripts).
 ---@field voter? boolean Default true, except for a one-off script.
 ---@field priority? integer 0 to 10: members with the highest number stand for election first. Default 0.
----Entries after which a snapshot replaces the log. Without this option a member with a data directory also waits until its log is as
----large as its state.
+---Entries after which a snapshot replaces the log. If it is unset, a member with a data directory also waits until its log is as large as
+---its state.
 ---@field snapshot_threshold? integer Default 100000.
 ---The same as the node's option `secret`.
 ---@field secret? string
@@ -33,8 +33,8 @@ local Node = {}
 ---The quota for all shared objects; by default about a quarter of the memory. The smallest among the voters counts. See
 ---docs/run/full-state.md.
 ---@field max_state_bytes? integer
----Use the shared objects through the members in `connect`, and hold none. A client takes `name`, `join`,
----`secret`, `election_timeout`, `slow_heartbeat` and `protect_offline_maps`. See docs/use/clients.md.
+---Use the shared objects through the members in `connect`, without storing them. A client takes the options `name`, `join`, `secret`,
+---`election_timeout`, `slow_heartbeat` and `protect_offline_maps`. See docs/use/clients.md.
 ---@field client? boolean
 ---A client is [idle](../use/clients.md#idle-clients) also while it listens, serves or waits for jobs. That saves traffic, but its failover
 ---takes up to 18 s. Members ignore this option.
@@ -46,7 +46,7 @@ local Node = {}
 ---@field client_timeout? number Seconds without a link to a member after which a client's session ends. Default 30.
 
 ---@class holt.ReadOptions
----@field linearizable? boolean See every write that was acknowledged anywhere before, also if no message of holt has told of it.
+---@field linearizable? boolean Ask the leader first, and so see every write that was acknowledged anywhere before.
 ---@field stale? boolean Read the member's state as it is, also without a quorum. It excludes `linearizable`.
 ---@field try? boolean If the read fails, return `nil, err`. By default the error is raised.
 ---@field timeout? number Seconds.
@@ -62,18 +62,18 @@ local Node = {}
 ---@field peers? integer How many other nodes must be linked. A member counts its clients too; a client has one link.
 ---@field timeout? number Default 30.
 
----At a member, wait for a leader; at a client, for a member that serves it; at any other node, for a link to each `connect` address. If the
----node has given an address up after its `attempts`, the call fails with `unreachable`.
+---A member waits for a leader, a client for a member that serves it, and any other node for a link to each `connect` address. An address
+---whose `attempts` are used up gives `unreachable`.
 ---
----With `peers`, wait for links to that many nodes, whichever side connects, and until an event that is emitted next
----[reaches them](../use/events.md#waiting-for-peers). The count replaces the wait for each `connect` address.
+---`peers` replaces the wait for the `connect` addresses: the call waits until that many nodes are linked, in either direction, and the next
+---event would [reach them](../use/events.md#waiting-for-peers).
 ---@param options? holt.ReadyOptions|number
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, unreachable, unsupported, closed
 function Node:ready(options) end
 
----Leave the cluster; a leader and owners hand over first, and its clients get a second to finish their calls. The node stays open.
----Its reads and writes return an error until `join`.
+---Leave the cluster. The node first hands over its leadership and owned keys, and gives its clients a second to finish their calls. It
+---stays open, but reads and writes return an error until `join`.
 ---@param options? holt.Timeout
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, invalid, closed
@@ -113,7 +113,7 @@ function Node:members() end
 ---@return holt.Map
 function Node:presence(name, options) end
 
----The clients of the cluster, also absent ones, with what each last reported. A client needs `read holt.clients` for this.
+---The clients of the cluster, also absent ones, with what each last reported. A client needs the permission `read holt.clients`.
 ---@param options? holt.FleetOptions
 ---@return holt.Fleet|nil
 ---@return holt.Error? err
@@ -161,14 +161,15 @@ function Node:transfer(name, options) end
 function Node:remove_member(name, options) end
 
 ---Set the quota of the cluster's state, instead of the smallest `max_state_bytes` of the voters. It lasts through restarts.
----@param bytes integer|nil At least 64 KiB; nil restores the default, the smallest `max_state_bytes` of the voters.
+---@param bytes integer|nil At least 64 KiB; nil restores the default.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, denied, closed
 function Node:set_quota(bytes, options) end
 
----Lift the hold of `hold_version`: the members agree on the newest version, and the previous release then refuses their data directories.
----All members must be connected and upgraded. Without a hold it only waits for that version. See docs/run/upgrade.md.
+---Unpin the version that `hold_version` has pinned. The members move to the newest version, and the previous release then refuses their
+---data directories. All members must be connected and upgraded. If nothing is pinned, the call only waits for that version. See
+---docs/run/upgrade.md.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, wrong_version, denied, closed
@@ -204,7 +205,8 @@ function Node:queues(options) end
 ---@field linearizable? boolean False: do not ask the other members whether the object is new. Default true.
 ---@field timeout? number
 
----Open an object of any kind and codec. Returns the script's handle and false, or else a new handle and true. Close a new handle after use.
+---Open an object of any kind and codec. Returns a handle, and whether it is new rather than the script's existing one. Close a new handle
+---after use.
 ---@param name string
 ---@param options? holt.ObjectOptions
 ---@return any handle
@@ -328,12 +330,12 @@ function Shared:ready(options) end
 ---Like `on`, for the next event only.
 ---@param name string
 ---@param f function
----@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
+---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.
 ---@return self
 function Shared:once(name, f, options) end
 
----Remove a handler; without `f`, all handlers of this name. False if none existed. No call of it begins afterwards, not even for an
----earlier event.
+---Remove a handler; without `f`, all handlers of this name. False if none existed. It is never called afterwards, even for an earlier
+---event.
 ---@param name string
 ---@param f? function
 ---@return boolean found
@@ -404,11 +406,11 @@ function Container:import(given, options) end
 ---@field key_codec? string|table The same for keys. Equal keys need equal bytes.
 ---@field value_codec? string|table The same as `codec`.
 ---@field equal? fun(found: any, expected: any): boolean Compares values at the caller, for calls such as `update_if`.
----@field initial? table Entries that are inserted once in the life of the map: a removed key stays removed.
+---@field initial? table Entries that are inserted once in the map's lifetime: a removed key stays removed.
 ---@field request_timeout? number Default: the node's.
 ---@field max_batch_bytes? integer Split calls such as `set_all` into writes of about this size. Default 256 KiB.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
----@field stale? boolean The default of that option for the reads of this handle.
+---@field stale? boolean The default for this handle's reads.
 ---@field ttl? number Seconds until an entry expires, if the write has no `ttl` of its own. Default: never.
 ---@field with_old? boolean With false, sets and removes return no old values, which saves copying them. Default true.
 ---@field offline? boolean At a client, keep a copy in the data directory, and answer local reads from it.
@@ -423,7 +425,7 @@ function Container:import(given, options) end
 ---@field is_current boolean The copy has caught up, and follows a member that has a leader.
 ---@field entries? integer Absent before the first copy, and at a member.
 ---@field bytes? integer Of their keys and values.
----@field problem? string Why the copy cannot follow, other than a missing link.
+---@field problem? string Why the copy cannot update, other than a missing link.
 ---@field problem_code? string The code of that error.
 
 ---@class holt.MapEntry
@@ -466,7 +468,7 @@ function Map:get(key, options) end
 function Map:entry(key, options) end
 
 ---@class holt.PageOptions: holt.RangeOptions
----@field max_bytes? integer End the page with the entry that passes this size.
+---@field max_bytes? integer End the page with the entry that exceeds this size.
 
 ---A snapshot of entries with their revisions, in the order of their keys. For the next page, pass the last key as `after`.
 ---@param options? holt.PageOptions
@@ -509,8 +511,8 @@ function Map:insert(key, value, options) end
 ---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Map:update_if(key, value, expected, options) end
 
----Replace a value by what `f` returns for it, atomically. `f` gets nil for an absent key, and removes the entry by returning nil. If it
----returns nothing, or `nil, err`, the entry stays, and the call returns false, or that error. See
+---Replace a value by what `f` returns for it, atomically. `f` gets nil for an absent key, and removes the entry by returning nil. If `f`
+---returns nothing, the entry stays, and the call returns false. If `f` returns `nil, err`, so does the call, without a write. See
 ---docs/use/maps.md#atomic-read-modify-write: `f` may run again, and must not wait. Raises if `f` reads a shared object, sends an event, or
 ---changes its table and returns nothing. Raises if the entry has a TTL or a lease, and neither the options nor the handle's `ttl` say what
 ---becomes of it.
@@ -579,8 +581,8 @@ function Map:ttl_of(key, options) end
 ---@return holt.CopyStatus
 function Map:copy(options) end
 
----Iterate over new changes, or over the changes after the revision `since`. With `key` it has only the changes of that key, and `clear`;
----that excludes `prefix`. See docs/use/maps.md#watch-a-map: If the changes are not kept, the watch raises `compacted`; with `resync` it
+---Iterate over new changes, or over the changes after the revision `since`. `key` selects one key's changes and `clear`, and cannot be
+---combined with `prefix`. See docs/use/maps.md#watch-a-map: If the changes are not kept, the watch raises `compacted`; with `resync` it
 ---first returns the current entries instead. With `resync` and no `timeout`, a client's first read waits out an outage.
 ---@param options? { key?: any, prefix?: string, since?: integer, resync?: boolean, timeout?: number } `timeout` ends a quiet watch.
 ---@return holt.Watch
@@ -628,7 +630,7 @@ function Map:values(options) end
 ---Run `f` at each such event.
 ---@param name holt.MapEvent
 ---@param f function
----@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
+---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.
 ---@return holt.Map self
 function Map:on(name, f, options) end
 
@@ -642,7 +644,7 @@ function Map:on(name, f, options) end
 ---@class holt.Owners
 local Owners = {}
 
----Hand the keys over to other nodes, and wait for that. Returns false if it was closed already.
+---Hand the keys over to other nodes, and wait for that. False if already closed.
 ---@param options? { timeout?: number } The hand-over continues after a timeout.
 ---@return boolean|nil was_open
 ---@return holt.Error? err timeout
@@ -666,7 +668,7 @@ function Owner:serve(f) end
 ---@return any ... What the body returned, or the error.
 function Owner:txn(body, options) end
 
----Whether the ownership lasts, by this node's clock. It is false from the owner's cancel on. It does not wait.
+---Whether the ownership lasts, by this node's clock. False once the owner is canceled. It does not wait.
 ---@return boolean
 function Owner:is_held() end
 
@@ -676,18 +678,18 @@ function Owner:is_held() end
 ---@field codecs? table<string, string|table> By event. Other events take MessagePack.
 ---@field request_timeout? number How long `publish` waits for a node. Default: the node's.
 ---@field events_max? integer Changes of the subscriptions that may wait for slow listeners; more cause `resync`. Default 100000.
----@field stale? boolean The default of that option for the reads of this handle.
+---@field stale? boolean The default for this handle's reads.
 ---@field api? boolean Programs may publish on it and list its subscribers through this node's HTTP API.
 
 ---@class holt.RecordOptions
 ---@field codec? string|table For fields that are not in `codecs`.
 ---@field codecs? table<string, string|table> By field.
 ---@field equal? fun(found: any, expected: any): boolean As for a map.
----@field initial? table<string, any> Fields that are inserted once in the life of the record: a removed field stays removed.
+---@field initial? table<string, any> Fields that are inserted once in the record's lifetime: a removed field stays removed.
 ---@field with_old? boolean As for a map.
 ---@field request_timeout? number Default: the node's.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
----@field stale? boolean The default of that option for the reads of this handle.
+---@field stale? boolean The default for this handle's reads.
 
 ---A table with named fields, the same on all members.
 ---@class holt.Record: holt.Container
@@ -778,7 +780,7 @@ function Record:update_all_if(new, expected, options) end
 ---Run `f` at each such event.
 ---@param name holt.RecordEvent
 ---@param f function
----@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
+---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.
 ---@return holt.Record self
 function Record:on(name, f, options) end
 
@@ -791,14 +793,14 @@ local SharedEmitter = {}
 
 ---What an emitter tells about itself.
 ---@alias holt.SharedEmitterEvent
----| "dropped" # (event, name, err) `notify` could not send this event to that node. The name is "*" if a client could not learn it.
+---| "dropped" # (event, name, err) `notify` could not send this event to that node. `name` is "*" if a client could not learn it.
 ---| "resync" # () This node may have missed events: it has not confirmed one, or is back after an outage. It can come twice.
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
----Run `f(...)` at each event of this name, with its own copy of the values. A call that fails leaves no subscriber, even after `unknown`.
----With `timeout = math.huge`, the call waits out any outage. See docs/use/emitters.md#order-and-concurrency: Calls for one publisher's
----`notify` events run one at a time, in order, unless `concurrency` allows more. With `concurrency = 1`, all calls do.
+---Run `f(...)` at each event of this name, with its own copy of the values. A failed `subscribe` leaves no subscription, even after
+---`unknown`. With `timeout = math.huge`, the call waits out any outage. See docs/use/emitters.md#order-and-concurrency: Calls for one
+---publisher's `notify` events run one at a time, in order, unless `concurrency` allows more. With `concurrency = 1`, all calls do.
 ---@param event string
 ---@param f function
 ---@param options? { meta?: any, timeout?: number, concurrency?: integer } Other nodes can read `meta` in `subscriptions`.
@@ -814,8 +816,8 @@ function SharedEmitter:subscribe(event, f, options) end
 ---@return holt.Error? err not_subscribed, no_quorum, unknown, timeout, closed
 function SharedEmitter:unsubscribe(event, f, options) end
 
----Change the metadata of this node's subscription; with a third argument only if it is `expected`. Returns true, or false and the current
----metadata.
+---Change the metadata of this node's subscription; with `expected`, only if the current metadata equals it. Returns true, or false and the
+---current metadata.
 ---@param event string
 ---@param meta any
 ---@param expected? any
@@ -838,12 +840,12 @@ function SharedEmitter:has_subscribers(event, options) end
 ---@param ... any
 ---@return string[]|nil handled The names of the nodes that handled it.
 ---@return string[]|holt.Error silent The nodes that did not answer; or the error: too_large, codec, no_quorum, closed, invalid.
----@return table<string, holt.Error>? why Their errors by name, each with `may_have_run`.
----@return table<string, any>? errors By name, the error that a listener there raised or returned; nil if there is none.
+---@return table<string, holt.Error>? why The errors of those silent nodes by name, each with `may_have_run`.
+---@return table<string, any>? errors The errors that listeners raised or returned, by node, or nil.
 function SharedEmitter:publish(event, ...) end
 
----Send an event to all nodes that listen, without an answer. Returns whether there are any. Waits while 16 MiB are in flight to a node.
----A node (`err.node`) that takes nothing for a second is skipped, and `dropped` reports its events.
+---Send an event without waiting for its handlers. Returns whether any node listens. Waits while 16 MiB are in flight to a node. A node
+---(`err.node`) that accepts nothing for a second is skipped, and `dropped` reports its events.
 ---@param event string
 ---@param ... any
 ---@return boolean|nil heard
@@ -857,7 +859,7 @@ function SharedEmitter:stats() end
 ---Run `f` at each event about the emitter itself.
 ---@param name holt.SharedEmitterEvent
 ---@param f function
----@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
+---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.
 ---@return holt.SharedEmitter self
 function SharedEmitter:on(name, f, options) end
 
@@ -914,14 +916,14 @@ function Subscriptions:nodes(event, options) end
 ---Run `f` at each such event.
 ---@param name holt.SubscriptionsEvent
 ---@param f function
----@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
+---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.
 ---@return holt.Subscriptions self
 function Subscriptions:on(name, f, options) end
 
 ---Like `on`, for the next event only.
 ---@param name holt.SubscriptionsEvent
 ---@param f function
----@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
+---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.
 ---@return holt.Subscriptions self
 function Subscriptions:once(name, f, options) end
 

@@ -158,16 +158,16 @@ function time.format(seconds, options) end
 ---microseconds until the year 2242.
 ---
 --- - Besides RFC 3339 it takes `t` and `z`, a space for `T` or before the offset, a comma before the fraction, `+0200` and `+02`.
---- - Of PostgreSQL it takes offsets with seconds, `BC`, years above 9999, and `infinity` and `-infinity` as `math.huge` and its negative.
---- - In the styles `SQL`, `Postgres` and `German` it refuses ambiguous dates (`02/03/2030`) and zones (`CST`, `IST`, `PST`). It knows
----   common names of zones by their usual offset, even if a `TimeZone` such as `UTC+3` has given the name another.
+--- - From PostgreSQL it takes offsets with seconds, `BC`, years above 9999, and `infinity` and `-infinity` as `math.huge` and its negative.
+--- - In the styles `SQL`, `Postgres` and `German` it refuses ambiguous dates (`02/03/2030`) and zones (`CST`, `IST`, `PST`). A common zone
+---   name means its usual offset, even if a `TimeZone` such as `UTC+3` has redefined the name.
 ---@param text string
 ---@return number|nil seconds Since 1970; an integer if the text has no fraction.
 ---@return holt.Error? err codec
 function time.parse(text) end
 
----The same time of day, so many years, months and days later. A day that the month lacks becomes its last day. Where the clocks go back,
----the result is the first of the two times; where they skip an hour, 02:30 becomes 03:30.
+---The same time of day, so many years, months and days later. A day that the month lacks becomes its last day. If clocks go back and the
+---time occurs twice, the result is the first; if they skip an hour, 02:30 becomes 03:30.
 ---@param seconds number Since 1970, within the years 0000 to 9999.
 ---@param amounts holt.TimeAddOptions
 ---@return number seconds

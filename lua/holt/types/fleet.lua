@@ -40,17 +40,17 @@
 ---@field copies? "current"|"behind"|"unknown" The worst state of its offline copies. Absent without one.
 ---@field copy_age? integer The age of its oldest copy in seconds, unless that is unknown.
 ---@field problem? string A journal that is not writable or has a stalled reader, a copy that cannot be updated, or a failing handler.
----@field certificate_expires? integer When its certificate ends, or an authority above it, in seconds since 1970.
+---@field certificate_expires? integer The earliest expiry in its certificate chain, in seconds since 1970.
 
 ---@class holt.FleetVersion
 ---@field script? string
 ---@field digest? string
 ---@field release? string
----@field count integer Of the clients that run it.
+---@field count integer How many clients run it.
 
 ---@class holt.Fleet
 ---@field clients holt.FleetClient[] The worst first: by state, then those with a problem, then by unsent entries, then by silence.
----@field count integer Of all clients that match.
+---@field count integer How many clients match.
 ---@field counts table<holt.FleetState, integer> The same by state.
 ---@field versions holt.FleetVersion[] What they run: the hundred commonest versions.
 ---@field warnings string[] Why the list may be incomplete or out of date. Only a member gives them.

@@ -31,8 +31,8 @@ function Job:is_held() end
 ---@return holt.Error? err timeout, no_quorum, unknown, closed, full
 function Job:ack(options) end
 
----Put the job off, without counting this attempt. `work` then ignores what its function returns.
----`at_most` ends a wait for `at` after so many seconds, in case the clocks are set back.
+---Postpone the job, without counting this attempt. `work` then ignores what its function returns. `at_most` limits the wait for `at` to
+---this many seconds, in case clocks are set back.
 ---@param time number|{ at: number, at_most?: number } Seconds, or a time of day as for `put`. `math.huge`: until the job is promoted.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
@@ -46,8 +46,8 @@ function Job:snooze(time, options) end
 ---@return holt.Error? err timeout, no_quorum, unknown, closed, wrong_kind, option_conflict
 function Job:fail(why, options) end
 
----Report a failure: the job is tried again after `delay` seconds, by default those of the queue's `backoff`. After its last attempt it
----becomes a dead letter.
+---Report a failure: the job is tried again after `delay` seconds, by default after the queue's `backoff`. After its last attempt it becomes
+---a dead letter.
 ---@param options? { delay?: number, error?: any, timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err timeout, no_quorum, unknown, closed
@@ -113,8 +113,8 @@ function Job:detach() end
 ---@field failing integer Jobs whose last attempt failed, and that get another attempt. Each also counts in its state.
 ---@field failures integer Failed attempts. This member counts them from when it loaded or cleared the queue.
 ---@field finished? integer Jobs that were acknowledged or popped, since this member started or got a snapshot.
----@field waits? { count: integer, seconds: number } Since the same moment: jobs taken, and their total time in the state ready.
----@field runs? { count: integer, seconds: number } Since the same moment: ended leases, and their total duration.
+---@field waits? { count: integer, seconds: number } Jobs taken, and their total time in the state ready. Counted like `finished`.
+---@field runs? { count: integer, seconds: number } Ended leases, and their total duration. Counted like `finished`.
 ---@field max_jobs? integer The stored option.
 ---@field refusals? integer With `max_jobs`: the writes that it has refused since this member loaded the queue.
 ---@field unattended? number Seconds for which jobs have been free to take, while no worker in the cluster took or held one.
@@ -145,8 +145,8 @@ function Workers:pause(seconds) end
 ---@class holt.LockOptions
 ---@field wait? number Seconds to wait for the lock. Default 0.
 ---@field ttl? number Seconds until the lock is free if this node dies. Default 10.
----By default a loss cancels the task that took the lock, and an error of that task releases the lock. `false` turns both off.
----`true` cancels without a log line, and also when the node closes.
+---By default, losing the lock cancels the task that took it, and an error in that task releases the lock. `false` turns both off. `true`
+---cancels without a log line, and also when the node closes.
 ---@field cancel? boolean
 ---@field try? boolean If the lock is not acquired, return `nil, err`. By default the error is raised.
 ---@field timeout? number Seconds.
@@ -247,6 +247,6 @@ function Counter:import(given, options) end
 ---Run `f` at each such event.
 ---@param name holt.CounterEvent
 ---@param f function
----@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
+---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.
 ---@return holt.Counter self
 function Counter:on(name, f, options) end

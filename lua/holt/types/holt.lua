@@ -45,7 +45,7 @@ function stdin:lines(options) end
 
 holt.stdin = stdin
 
----Count, in a simulation, that the script has reached this point. Elsewhere it does nothing.
+---Count that the script has reached this point. Outside a simulation it does nothing.
 ---@param name string
 function holt.mark(name) end
 
@@ -53,14 +53,14 @@ function holt.mark(name) end
 ---A table of attributes may come before `f`: `holt.span("price", { order = id }, f)`. While tracing is off, it only calls `f`.
 ---@param name string
 ---@param f fun(...: any): ...
----@param ... any Arguments of `f`.
+---@param ... any
 ---@return any ...
 ---@overload fun(name: string, attributes: table<string, string|number|boolean>, f: (fun(...: any): ...), ...: any): ...
 function holt.span(name, f, ...) end
 
 ---Start a task, which runs `f(...)` once the calling code waits or ends.
 ---@param f fun(...: any): ...
----@param ... any Arguments of `f`.
+---@param ... any
 ---@return holt.Task
 function holt.go(f, ...) end
 
@@ -71,32 +71,31 @@ function holt.go(f, ...) end
 ---@return holt.Timer
 function holt.after(seconds, f, ...) end
 
----Run `f()` every `seconds`, for the first time after `seconds`. Runs that are due while `f` still runs are left out.
+---Run `f()` every `seconds`, for the first time after `seconds`. A call is skipped while the previous one is still running.
 ---@param seconds number More than 0.
 ---@param f function
 ---@return holt.Timer
 function holt.every(seconds, f) end
 
----Say that the script has set its handlers, although its top level goes on. See docs/use/events.md#while-a-script-starts: Events that were
----kept for its nodes and that no handler took become a `gap`. Without this call, the script has started when its top level returns, or
----after `start_timeout`.
+---Declare that the script has registered its handlers, although its top level keeps running. See docs/use/events.md#while-a-script-starts:
+---Events that were kept for its nodes and that no handler took become a `gap`. Without this call, the script has started when its top level
+---returns, or after `start_timeout`.
 function holt.started() end
 
----Run `f(reason)` after the script's work in progress has ended. The reason is "reload" after a reload, and "stop" at SIGTERM, Ctrl-C, the
----close of the last node or the program's end. The hook may wait and use the node. The newest hook runs first.
+---Run `f(reason)` at a reload or stop, once the script's work in progress has ended. The reason is "reload", or "stop" at SIGTERM, Ctrl-C,
+---the close of the last node or the program's end. The hook may wait and use the node. The newest hook runs first.
 ---@param f fun(reason: "stop"|"reload")
 function holt.on_stop(f) end
 
----Whether the running code should end: "stop" during a shutdown, and "reload" in old code for which a reload waits.
+---Whether the running code should end: "stop" during a shutdown, "reload" in the old script during a reload, otherwise nil.
 ---@return "stop"|"reload"|nil
 function holt.stopping() end
 
----Run all functions of a table concurrently, and wait for them. If one raises an error, the others are canceled, and the error is returned.
----The same holds for a function that returns `nil, err`.
----The name `n` is refused, and so is a value of `timeout` that is no function.
+---Run all functions of a table concurrently, and wait for them. If one raises an error or returns `nil, err`, the others are canceled, and
+---the error is returned. No function may be named `n`. The option `timeout` is refused in `functions`: pass it as the second argument.
 ---@param functions table<any, function> A list, functions by name, or both.
 ---@param options? { timeout?: number } At the timeout the functions are canceled. Default: no limit.
----@return table|nil results The first result of each function, under its key. `n` is the highest index of a function.
+---@return table|nil results The first result of each function, under its key. Its field `n` is the highest list index.
 ---@return holt.Error? err
 function holt.all(functions, options) end
 
@@ -124,7 +123,7 @@ function holt.channel(capacity) end
 ---@return holt.Event event
 function holt.event() end
 
----Make a node. A wrong option raises an error at the line of the call; an address that cannot be used raises its error table.
+---Make a node. A wrong option raises an error at the line of the call. An unusable address raises an error table.
 ---@param options? holt.NodeOptions
 ---@return holt.Node
 function holt.node(options) end
@@ -135,7 +134,7 @@ function holt.node(options) end
 ---@return T
 function holt.array(t) end
 
----Lua's `require`, for modules that wait at their top level. Under `holt run` it replaces Lua's own.
+---Lua's `require`, for modules that wait at their top level. It returns what `require` does, and replaces it under `holt run`.
 ---@param name string
 ---@return any module
 ---@return any? data
@@ -151,7 +150,7 @@ function holt.exit(code) end
 ---
 ---In plain Lua the host program handles signals. Require holt before any module that saves `coroutine.resume` or `coroutine.wrap`:
 ---otherwise links and heartbeats stand still while the coroutines of that module compute.
----@param options? { timeout?: number } After a timeout, the next `holt.run` continues the work. Stop hooks have their own limit.
+---@param options? { timeout?: number } After a timeout, the next `holt.run` continues the work. `on_stop` hooks have their own 5 s.
 ---@return true|nil ok
 ---@return holt.Error? err timeout
 function holt.run(options) end
@@ -161,11 +160,12 @@ function holt.run(options) end
 ---@field id? string An event's id, the same on all nodes, for `holt why`.
 ---@field subject string
 ---@field origin string Name of the node that emitted it.
----@field boot string The origin's id of this start.
+---@field boot string Changes at each start of the origin.
 ---@field sequence integer Counts the events of that node since its start, from 1.
----@field age number Seconds since it was emitted, as far as the nodes on its way could tell.
+---@field age number Seconds since it was emitted, as estimated by the nodes on its path.
 ---@field hops integer Links it came over; 1 from a neighbour.
----@field imported? true A bridge has imported it, and the subject's codec has no room for the second argument that says so.
+---A bridge imported the event. Set only if the subject's codec takes one value; otherwise the handler's second argument says so.
+---@field imported? true
 ---@field retained? boolean With `imported`: it was a retained message of MQTT.
 ---@field late boolean It arrived after events that were emitted later.
 ---@field left? number Seconds until a request's caller gives up.
@@ -228,7 +228,7 @@ function Channel:values(options) end
 ---@class holt.ChannelWorkOptions
 ---@field workers? integer How many calls run at once. Default: 1.
 ---@field batch? integer The handler gets a list of up to this many values.
----@field linger? number Seconds that a value waits at most for its batch or the channel to fill. It needs `batch`. Default: 0.
+---@field linger? number Seconds to wait, with `batch`, for the batch or the channel to fill. Default: 0.
 
 ---Call a handler for each value, or for each batch. A later `work` replaces this one. See docs/use/tasks.md#work-off-a-channel: A call that
 ---fails is reported, and not repeated. A shutdown or reload works off the channel.
@@ -238,7 +238,7 @@ function Channel:values(options) end
 ---@overload fun(self: holt.Channel, options: holt.ChannelWorkOptions, handler: function): holt.ChannelWorkers
 function Channel:work(handler, options) end
 
----Refuse further values; waiting senders get `closed`. Receivers get it after the values that are left. False if it was closed already.
+---Refuse further values; waiting senders get `closed`. Receivers get `closed` after the remaining values. False if already closed.
 ---@return boolean
 function Channel:close() end
 
@@ -246,8 +246,7 @@ function Channel:close() end
 ---@class holt.ChannelWorkers
 local ChannelWorkers = {}
 
----Wait until the channel is empty and the calls have ended, and then take no further values. False if already closed. It raises an error
----within one of those calls.
+---Wait until the channel is empty and no handler runs, and then stop. False if already closed. Calling it from the handler raises an error.
 ---@param options? holt.Timeout The close goes on after a timeout. Default: no limit.
 ---@return boolean|nil
 ---@return holt.Error? err timeout
@@ -258,7 +257,7 @@ function ChannelWorkers:close(options) end
 ---@class holt.Logger
 local log = {}
 
----Log every step.
+---Log the finest detail.
 ---@param format string As for string.format.
 ---@param ... any
 function log.trace(format, ...) end
@@ -308,16 +307,17 @@ holt.log = log
 ---@field handler? string In an `error` event: the handler or task that raised it.
 ---@field full_queue? string With `full`: the queue whose `max_jobs` has refused the write. A refusal by the quota lacks this field.
 ---@field is_misfit? boolean With `schema`: the message is well formed, but a value does not fit the type of its field.
----@field may_have_run? boolean From `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run.
----From `log:emit`: the entry is written, or may yet be.
+---From `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run. From `log:emit`: the entry is
+---written, or may yet be.
+---@field may_have_run? boolean
 ---@field replies? any[] From an EXEC of `redis:call` with a failed command: each command's reply or error.
 ---@field remote? { code: string, message: string } With `remote_error`: the error that the other handler raised, if it has a code.
 ---@field status? integer From the HTTP client: the status of a redirect that it refuses, or of a failed WebSocket handshake.
 ---@field location? string From `holt.http.request`: the URL of a redirect that it refuses.
----@field done? integer The entries that a bulk write had written before it failed.
+---@field done? integer How many entries a bulk write wrote before it failed.
 ---@field undelivered? integer From `node:close`: events that were not acknowledged, counted for each peer.
----@field hash? string From `log:emit`: the entry, which is on this disk.
----@field pending_hash? string From `log:emit`: the entry, which is not on the disk yet. A crash may lose it.
+---@field hash? string From `log:emit`: the entry's hash, if the entry is on this disk.
+---@field pending_hash? string From `log:emit`: the hash of an entry that is not on disk yet, and that a crash may lose.
 ---@field outcome? fun(self: holt.Error, options?: holt.Timeout): any, any With `unknown`: wait for the result of the write.
 
 ---The options of a call that waits: `{ timeout = seconds }`. The seconds alone mean the same.
@@ -346,8 +346,8 @@ function errors.fail(code, message, fields) end
 ---@return boolean
 function errors.is(value) end
 
----Whether a value is an error that may pass by itself: `again`, `busy`, `no_quorum`, `timeout` or `unknown`. After `unknown` the call may
----have been done, so try again only a call that is safe to repeat.
+---Whether a value is a transient error: `again`, `busy`, `no_quorum`, `timeout` or `unknown`. After `unknown` the call may have taken
+---effect, so retry only idempotent calls.
 ---@param value any
 ---@param ... string Further codes that count.
 ---@return boolean
@@ -363,12 +363,14 @@ holt.errors = errors
 ---JSON, in any locale.
 ---
 --- - Integers and floats come back exactly, and `9.0` stays a float.
---- - `decode` fails with `codec` if it would have to round a whole number beyond 64 bits, unless that is how a float is printed.
---- - `null` is `holt.null`, and nil as an argument of an event.
---- - A decoded list stays a list, even when it is emptied. Small gaps in a list become `null`; with wide gaps it becomes an object.
+--- - `decode` fails with `codec` rather than round a whole number beyond 64 bits. It accepts the digits that JavaScript and PostgreSQL
+---   print for a large float.
+--- - `null` becomes `holt.null`, but nil when it is an event's argument.
+--- - A decoded list stays a list, even when it is emptied. Small gaps in a list become `null`; a list with wide gaps becomes an object.
 --- - The integer keys of an object are read back as strings. A table with both `7` and `"7"` gives `codec`.
 --- - Strings are written unchanged, though other programs expect UTF-8.
---- - NaN, infinity, cycles, functions, threads, userdata, and keys other than strings and whole numbers give `codec`, with their place.
+--- - NaN, infinity, cycles, functions, threads, userdata, and keys other than strings and whole numbers give the error `codec`, which names
+---   their path.
 ---@class holt.Json
 ---@field null lightuserdata The same as `holt.null`.
 local json = {}
@@ -407,8 +409,8 @@ function json.decode_values(text) end
 ---@return T
 function json.array(t) end
 
----Change and return a value so that its empty lists stay lists in MessagePack; otherwise they arrive as empty tables. Such a list is
----written as the bytes dc 00 00. `request:json()`, `response:json()`, `holt set` and `holt push` keep lists by themselves.
+---Mark a value's empty lists in place, and return the value. MessagePack then delivers them as lists instead of empty tables. Such a list
+---is written as the bytes dc 00 00. `request:json()`, `response:json()`, `holt set` and `holt push` keep lists by themselves.
 ---@generic T
 ---@param value T From `decode`.
 ---@return T value
@@ -417,7 +419,7 @@ function json.keep_lists(value) end
 holt.json = json
 
 ---@class holt.SchemaOptions
----@field name? string Name of a text, for messages. Default "schema.proto".
+---@field name? string The file name that errors show for a text. Default "schema.proto".
 ---@field folders? string[] Look for imports here too, after the directory of the file and before the directories above it.
 ---@field files? table<string, string> Texts by name: imports are looked for here first.
 
@@ -438,7 +440,7 @@ holt.json = json
 ---@field full_name string
 ---@field schema holt.Schema
 ---@field encode fun(value: table): string|nil, holt.Error? A table as bytes; the same table gives the same bytes.
----`defaults = false` leaves absent fields out. `defaults = true` puts their defaults into the table itself.
+---`defaults = false` leaves absent fields out. `defaults = true` stores their defaults in the table, where `pairs` sees them.
 ---@field decode fun(bytes: string, options?: { defaults?: boolean }): table|nil, holt.Error?
 ---Whether stored bytes fit this schema. It refuses unknown fields, fields of another type, and numbers outside their enum or range.
 ---@field check fun(bytes: string): true|nil, holt.Error?
@@ -449,7 +451,8 @@ holt.json = json
 ---@field messages table<string, holt.Message> By name, as for `schema:message`. `pairs` goes over the outermost ones.
 local Schema = {}
 
----A message type, by its full name ("shop.Order.Item") or a unique ending ("Item"). The file's own messages go before imported ones.
+---A message type, by its full name ("shop.Order.Item") or a unique ending ("Item"). The file's own messages take priority over imported
+---ones.
 ---@param name string
 ---@return holt.Message|nil message
 ---@return holt.Error? err schema
@@ -514,7 +517,8 @@ holt.schema = schema
 
 ---The built-in codecs, for direct use. `msgpack` writes its arguments one after the other:
 ---
---- - nil and `holt.null` become nil. That comes back as nil for an argument, and as `holt.null` in a table or as a shared object's value.
+--- - nil and `holt.null` become MessagePack's nil, which is decoded as nil for an argument, and as `holt.null` in a table or as a shared
+---   object's value.
 --- - An integer takes its shortest form. A float takes 32 bits where that is exact, and stays a float: 9.0 is not 9, and -0.0 is not 0.0.
 --- - A string is `str` if it is UTF-8, and otherwise `bin`.
 --- - `{}` and a table with the keys 1…n are arrays. Any other table is a map, sorted by its encoded keys. A table that is referenced twice

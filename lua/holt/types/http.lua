@@ -21,7 +21,7 @@ local http = {}
 ---@field timeout? number Seconds for the whole request; with `stream`, for the headers and for each read. Default 30.
 ---@field redirects? integer How many are [followed](../use/http.md#redirects); with 0 the redirect is the response. Default 10.
 ---@field proxy? string Its URL; "" for none. Default: what `http_proxy`, `https_proxy` and `no_proxy` say.
----With it, a URL or a redirect with `http://` fails with `no_tls`. `name` also counts for `no_proxy`, but not for the header `Host`. A
+---With it, a URL or a redirect with `http://` fails with `no_tls`. `tls.name` also applies to `no_proxy`, but not to the header `Host`. A
 ---redirect to another site keeps all fields but `name`.
 ---@field tls? boolean|holt.TlsOptions
 ---@field authority? string Like `tls.authority`, but allows `http://`. Changes to either file take effect within 10 s.
@@ -47,8 +47,8 @@ function http.request(url, options) end
 ---@field max_bytes? integer The largest message; a larger one closes the socket with 1009. Default 64 MiB.
 ---@field idle_timeout? number Seconds of silence until the socket is closed. The server is pinged first. Default 60.
 
----Open a WebSocket at `ws://` or `wss://`. It keeps the process alive until it is closed, and closes with the script's run. An answer
----other than 101 is an error with its `status`. No redirect is followed.
+---Open a WebSocket at `ws://` or `wss://`. It keeps the process alive until it is closed, and closes when the script ends. An answer other
+---than 101 is an error with its `status`. No redirect is followed.
 ---@param url string
 ---@param options? holt.WebSocketOptions
 ---@return holt.WebSocket|nil socket
@@ -90,13 +90,14 @@ function Response:close() end
 ---@field listen? string host:port, :port or unix:PATH; port 0 takes a free one. Default "127.0.0.1:8080".
 ---@field tls? boolean|string|{ certificate: string, key?: string } true: the node's keys. Else PEM files; changes take effect within 10 s.
 ---@field reuse_port? boolean Share the port with other nodes of this machine that set it too: [HTTP](../use/http.md#one-port-for-several-nodes).
----@field insecure? boolean May listen outside this machine without TLS. It waives [no token](../use/http.md#who-may-see-what).
+---May listen outside this machine without TLS. The [rules for tokens](../use/http.md#who-may-see-what) still apply.
+---@field insecure? boolean
 ---@field monitor? boolean Serve /metrics, /health, /live, /ready and /status. Default: true on this machine, false outside.
 ---@field dashboard? boolean Serve the paths of `monitor`, and /dashboard, which shows the contents of shared objects.
----@field api? boolean Serve the API for other languages under /v1. Beside routes, or outside this machine, it needs `api_tokens`.
----@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
+---@field api? boolean Serve the API for other languages under /v1. With routes, or outside this machine, it needs `api_tokens`.
+---@field api_tokens? string The file with the bearer tokens of the API. Implies `api`.
 ---@field dashboard_actions? boolean Let [the dashboard](../run/dashboard.md#actions) steer runs and jobs. Needs `api_tokens`.
----@field token? string What /metrics, /status and /dashboard ask for. Beside routes they need a token. Default: `HOLT_HTTP_TOKEN`.
+---@field token? string The token for /metrics, /status and /dashboard. With routes they need one. Default: `HOLT_HTTP_TOKEN`.
 ---Other sites whose pages may post forms, and use WebSockets and server-sent events, such as "https://example.org"; "*": all.
 ---@field origins? string[]
 ---@field links? boolean|string Take [links of other nodes](../use/transports.md#through-https) at `/holt`, or at this path. The node needs keys.
@@ -123,8 +124,8 @@ function Node:http(options) end
 ---What `node:http` returns. A handler gets the request, and returns `status, body, headers`.
 ---
 ---A streamed body is a function that returns the next string, and nil at the end; or an object with `read`, which is closed afterwards.
----A response of `holt.http.request` stands for its body, streamed or not.
----Streams go out in chunks, or with HTTP/1.0 until the connection ends. Their header `X-Accel-Buffering: no` stops the buffering of nginx.
+---A response of `holt.http.request`, streamed or not, also works as a body. Streams go out in chunks, or with HTTP/1.0 until the connection
+---ends. Their header `X-Accel-Buffering: no` stops the buffering of nginx.
 ---@class holt.Web
 ---@field address string With the real port.
 ---@field url string Such as "http://127.0.0.1:8080".
@@ -136,11 +137,11 @@ local Web = {}
 ---@return holt.Web self
 function Web:get(path, handler) end
 
----Answer POST. A form of another site gets 403 before any filter runs, unless `origins` admits its `Origin`. That is a POST with
----`Sec-Fetch-Site: cross-site` and no bearer token, whose type is absent, `text/plain` or that of a form.
+---Answer POST. A cross-site form gets 403 before any filter runs, unless `origins` admits its `Origin`. Such a request has `Sec-Fetch-Site:
+---cross-site`, no bearer token, and a content type that is absent, `text/plain` or a form's.
 ---@param path string
 ---@param handler fun(request: holt.HttpRequest): ...
----@param options? { origins?: string[] } Other sites whose pages may post forms to this route. It replaces the server's `origins`.
+---@param options? { origins?: string[] } Replaces the server's `origins` for forms posted to this route.
 ---@return holt.Web self
 function Web:post(path, handler, options) end
 
@@ -165,7 +166,7 @@ function Web:delete(path, handler) end
 ---Answer every method that has no route of its own.
 ---@param path string
 ---@param handler fun(request: holt.HttpRequest): ...
----@param options? { origins?: string[] } Other sites whose pages may post forms to this route. It replaces the server's `origins`.
+---@param options? { origins?: string[] } Replaces the server's `origins` for forms posted to this route.
 ---@return holt.Web self
 function Web:any(path, handler, options) end
 
@@ -181,16 +182,16 @@ function Web:before(f) end
 ---@return holt.Web self
 function Web:files(path, folder) end
 
----Accept WebSockets: with a function `(socket, request)`, after which the socket is closed; or bound to subjects of the bus; or
----as a feed of one key of a map.
+---Accept WebSockets. `handler` is a function `(socket, request)`, whose return closes the socket; or it names subjects to hear and emit, or
+---one key of a map.
 ---@param path string
 ---@param handler function|{ hear?: string|string[], emit?: string|string[] }|holt.FeedOptions
 ---@param options? { protocols?: string[] } Its subprotocols, the preferred one first. A client that asks only for others gets 400.
 ---@return holt.Web self
 function Web:websocket(path, handler, options) end
 
----Send server-sent events: with a function `(stream, request)`, which is canceled when the client leaves; or the events of subjects; or
----the values of one key of a map. An idle stream gets a comment every 15 seconds.
+---Send server-sent events. `handler` is a function `(stream, request)`, which is canceled when the client leaves; or it names subjects, or
+---one key of a map. An idle stream gets a comment every 15 seconds.
 ---@param path string
 ---@param handler function|string|{ hear: string|string[] }|holt.FeedOptions
 ---@return holt.Web self
@@ -256,7 +257,7 @@ function Socket:messages(options) end
 ---Send a text, or any other value as JSON. Bytes that are not UTF-8 go as a binary message. Waits for a slow client.
 ---@param value any
 ---@param is_binary? boolean
----@param options? { timeout?: number } It replaces the server's `write_timeout`. Behind another task's message it gives `timeout`.
+---@param options? { timeout?: number } Replaces the server's `write_timeout`. Waiting behind another task's message gives `timeout`.
 ---@return true|nil ok
 ---@return holt.Error? err closed, codec, timeout
 function Socket:send(value, is_binary, options) end

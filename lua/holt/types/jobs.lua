@@ -50,19 +50,19 @@ function Queue:pairs(options) end
 function Queue:put(item, options) end
 
 ---Lease the next job; nil if there is none within `wait` seconds.
----@param options? { wait?: number, visibility?: number, worker?: string, timeout?: number } `get` shows the name `worker`.
+---@param options? { wait?: number, visibility?: number, worker?: string, timeout?: number } `worker` is a name for `queue:get`.
 ---@return holt.Job|nil job
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:reserve(options) end
 
 ---Lease up to `count` ready jobs in one write: at most 10,000 jobs and 768 KiB. Waits for the first as `reserve` does.
 ---@param count integer
----@param options? { wait?: number, visibility?: number, worker?: string, timeout?: number } `get` shows the name `worker`.
+---@param options? { wait?: number, visibility?: number, worker?: string, timeout?: number } `worker` is a name for `queue:get`.
 ---@return holt.Job[]|nil jobs Empty if there is none.
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:reserve_many(count, options) end
 
----Take over a lease from `job:detach` at any node. The job has no body, and its id is its number.
+---Take over a lease that `job:detach` returned on any node. The job has no body, and its id is its number.
 ---@param lease string
 ---@return holt.Job|nil job
 ---@return holt.Error? err invalid
@@ -139,7 +139,7 @@ function Queue:retry(options) end
 ---@class holt.JobPage
 ---@field jobs holt.JobInfo[]
 ---@field has_more boolean
----@field cursor? string The position after the last job. It holds at every node, also after that job has left.
+---@field cursor? string The position after the last job. It is valid at every node, even after that job is gone.
 
 ---@class holt.CountOptions: holt.ReadOptions
 ---@field tenant? string Count only the jobs of this tenant.
@@ -165,8 +165,8 @@ function Queue:remembers(id, options) end
 ---@return holt.Error? err codec, no_quorum, timeout, closed
 function Queue:get(id, options) end
 
----Iterate over a snapshot of the jobs, in the order of `put`; ready jobs in the order of `pop` with `state = "ready"`. Dead jobs are left
----out unless `state` asks for them. "failing" selects jobs whose last attempt failed.
+---Iterate over a snapshot of the jobs, in the order of `put`, or with `state = "ready"` in the order of `pop`. Dead jobs are left out
+---unless `state` asks for them. "failing" selects jobs whose last attempt failed.
 ---@param options? holt.JobListOptions
 ---@return fun(): holt.JobInfo|nil
 function Queue:jobs(options) end
@@ -223,6 +223,6 @@ function Queue:promote(id, options) end
 ---Run `f` at each such event.
 ---@param name holt.QueueEvent
 ---@param f function
----@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
+---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.
 ---@return holt.Queue self
 function Queue:on(name, f, options) end

@@ -7,12 +7,12 @@
 ---@field schema? string|holt.Schema The text of a .proto file, its path, or a schema. Kept with the journal: the next start needs none.
 ---Without a schema: how messages become bytes, if they have no codec of their own.
 ---@field codec? "json"|"msgpack"|"raw"|holt.CustomCodec Default "raw".
----@field authors? string[] Take only entries of this node and of these: names of nodes (with keys), or `log.id`s. Default: all.
+---@field authors? string[] Accept only entries of this node and these: node names (with TLS keys), or `log.id`s. Default: all.
 ---@field timeout? number Seconds that this call waits for a compaction, a stalled disk, or another program's lock.
 ---@field fetch? boolean `false`: send entries to other replicas, and receive none. Default true.
 ---Drop the oldest entries beyond this age in seconds, count or size. With `confirmed_by`, drop only entries that these nodes have.
----Without a limit, that also waits for this node's cursors and groups.
----`confirmed_by = { majority = true }` stands for a majority of the cluster's voters.
+---`confirmed_by` alone also waits for this node's cursors and groups. `confirmed_by = { majority = true }` stands for a majority of the
+---cluster's voters.
 ---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[]|{ majority: boolean } }
 ---The largest entry that this node emits, including up to 5 KiB of metadata. At most 4 MiB.
 ---@field max_entry_bytes? integer Default 1 MiB.
@@ -21,17 +21,18 @@
 
 ---@class holt.EmitOptions
 ---@field key? string What the entry is about, such as `"order-17"`: 1 to 255 bytes. `log:read` finds its entries by an index.
----@field id? string The `key`, and [write nothing](../use/journal.md#deduplication) if this replica keeps an entry of that name and key.
+---@field id? string Like `key`, but [writes nothing](../use/journal.md#deduplication) if this replica has an entry of that name and key.
 ---@field raw? boolean The message is bytes, as `log:read { raw = true }` gives them. The schema may lack its name.
 ---@field holders? integer Wait until this many other replicas have the entry on their disks.
 ---@field majority? boolean Wait until a majority of the cluster's voters has the entry on disk.
----@field timeout? number Seconds to wait for them. Default: the option `request_timeout` of the node.
+---@field timeout? number Seconds to wait for those replicas. Default: the option `request_timeout` of the node.
 
 ---@class holt.JournalReadOptions
----Where to begin: a hash, a position, a time (the first entry of that time or later), or an author's entry. A cursor that exists wins.
+---Where to begin: a hash, a position, a time (the first entry of that time or later), or an author's entry. An existing cursor overrides
+---it.
 ---@field from? "start"|"now"|string|integer|{ time: number }|{ author: string, sequence: integer } Default "start".
 ---@field follow? boolean At the end, wait for further entries.
----Continue where the cursor of this name is. It moves when the next entry is asked for, or with `entry:ack()`.
+---Resume at this named cursor. It moves when the next entry is asked for, or with `entry:ack()`.
 ---@field cursor? string
 ---@field filter? string|string[]|fun(entry: holt.Entry): boolean Only messages of these names, or entries for which this returns true.
 ---@field key? string Only entries with this key.
@@ -39,14 +40,14 @@
 ---@field timeout? number Seconds to wait for each entry; the loop raises `timeout`.
 
 ---@class holt.HandlerOptions
----@field cursor? string Continue where the cursor of this name is. It moves when the handler has returned.
+---@field cursor? string Resume at this named cursor. It moves when the handler has returned.
 ---@field group? string Run on one member of the cluster at a time, and keep the offset in the cluster. Not with `cursor`.
 ---@field from? "start"|"now"|string|integer|table Where a new cursor or group begins. Default "start"; "now" without cursor or group.
 ---@field key? string Only entries with this key.
 ---@field batch? integer Call `f(messages, entries)` with two lists of up to this many entries, at most 1,000.
 ---@field retries? integer How often a failed handler runs again. Default: no limit with a cursor, a group or `retry_returned`, else 0.
 ---@field dead? holt.Queue|holt.Log Store a [dead letter](../use/journal.md#poison-messages) there for each entry that is given up.
----A returned failure is retried like a raised error; otherwise it is logged. By default it is on with a cursor, a group or `batch`.
+---Retry a returned failure like a raised error, instead of logging it. On by default with a cursor, a group or `batch`.
 ---@field retry_returned? boolean
 
 ---The newest entry of an author.
@@ -79,9 +80,9 @@
 ---@field received integer
 ---@field duplicates integer
 ---@field refused integer Forged, altered or malformed.
----@field penned integer Runs of entries that wait for earlier ones.
----@field pen_evicted integer Runs that were dropped because too many waited.
----@field branches_refused integer Runs of authors with too many branches.
+---@field penned integer Blocks of entries that wait for earlier ones.
+---@field pen_evicted integer Blocks dropped because too many waited.
+---@field branches_refused integer Blocks refused because their author has too many branches.
 ---@field forks integer
 ---@field damaged integer Entries found damaged.
 ---@field stalls? holt.JournalStall[] Only while a cursor or group waits at an entry.
@@ -101,7 +102,7 @@
 ---@class holt.Log
 ---@field name string
 ---@field node holt.Node
----@field id string Names the data directory among all replicas.
+---@field id string Identifies this replica's data directory.
 ---@field events holt.JournalEvents
 ---@field closed boolean
 local Log = {}
@@ -115,7 +116,7 @@ local Log = {}
 ---| "forked" # (author, sequence, proof) An author wrote two entries of one number. Both are kept.
 ---| "truncated" # (author, sequence) Entries of this author up to this number are not kept any more, here or at the replicas.
 ---| "gap" # (gap) Unread entries are gone: positions `{ cursor, from, to }`, or `{ group, author, node, sequence, count, may_be_more }`.
----| "damaged" # (position) An entry is damaged on the disk. Linked replicas give it back.
+---| "damaged" # (position) An entry is damaged on the disk. Linked replicas resend it.
 ---| "mended" # (position) A damaged entry is repaired.
 ---| "synced" # (node) This neighbour has all entries that are here.
 ---| "disk_error" # (err) The disk is full or damaged, or another program holds the write lock.
@@ -141,7 +142,7 @@ function JournalEvents:on(name, f) end
 ---@return holt.Error|true|nil err schema, codec, too_large, disk_full, locked, io, timeout, closed
 function Log:emit(name, message, options) end
 
----Run `f(message, entry)` for each entry with this message, one after the other; with `cursor` or `group` from where it stopped.
+---Run `f(message, entry)` for each entry of this name, in order. With `cursor` or `group`, resume at the saved position.
 ---@param name string
 ---@param f fun(message: any, entry: holt.Entry|holt.Entry[]): ...
 ---@param options? holt.HandlerOptions
@@ -174,16 +175,16 @@ function Log:read(options) end
 ---@return holt.Error? err not_found, corrupt, closed
 function Log:get(hash) end
 
----The position of the next entry that a cursor wants; nil if there is no such cursor. With `where` the cursor is set.
+---The position of a cursor's next entry; nil if there is no such cursor. `where` moves the cursor.
 ---@param name string
 ---@param where? integer|string|table As the option `from` of `read`.
 ---@return integer|nil position
 ---@return holt.Error? err not_found, closed
 function Log:cursor(name, where) end
 
----Let the cursors and groups of this node give up the entries up to this position that they cannot read. They handle all others. It fails
----with `not_found` or `closed`. See docs/use/journal.md#skipping-an-entry: A handler that is failing at such a position now gives up its
----entry too, into `dead`.
+---Make this node's cursors and groups skip unreadable entries up to this position. They still handle the readable ones. It fails with
+---`not_found` or `closed`. See docs/use/journal.md#skipping-an-entry: A handler that is failing at such a position now gives up its entry
+---too, into `dead`.
 ---@param position integer
 ---@return true|nil ok
 ---@return integer|holt.Error count The number of handlers and readers that were waiting there.
@@ -197,7 +198,7 @@ function Log:skip(position) end
 function Log:drop_place(name, options) end
 
 ---After a restore, release the workflow timeouts that [this journal's groups hold](../use/journal-signals.md#after-a-restore).
----With `forget`, no wait asks any of these groups until its next signal. Use that when you have removed or renamed one.
+---With `forget`, timeouts stop waiting for each group until it signals again. Use that after removing or renaming a group.
 ---@param options? { forget?: boolean, timeout?: number }
 ---@return string[]|nil workflows Those that the groups have signaled.
 ---@return holt.Error? err no_quorum, unknown, denied, closed
@@ -238,7 +239,7 @@ function Log:compact(options) end
 ---@return holt.Error? err closed
 function Log:ready(options) end
 
----The addresses that this node has reached once, and dials at a start without `connect`.
+---The addresses that this node has reached before, and connects to if it starts without `connect`.
 ---@return string[] addresses
 function Log:known_peers() end
 
@@ -270,15 +271,15 @@ function Reader:close() end
 ---@field name string The name of the message.
 ---@field payload any The message.
 ---@field key? string As given to `emit`.
----@field author string Names one start of a node.
+---@field author string Identifies one start of a node.
 ---@field sequence integer Counts the entries of the author, including its opening entry and keys.
 ---@field holder string The id of the author's data directory (`log.id`).
----@field node string Name of the author's node. It ends in `?` if it is unproven and belongs to another data directory.
+---@field node string Name of the author's node. It ends in `?` if the name is not `proven`, and is known from another data directory.
 ---@field proven boolean A certificate of the cluster's authority vouches for `node`.
 ---@field time number Seconds since 1970, by the author's clock.
 ---@field position integer Position in this replica's journal; other replicas have another order.
 ---@field fence? integer In a handler with `group`: the fence of the group's lock.
 local Entry = {}
 
----Report that all entries up to this entry are dealt with: the cursor moves past it.
+---Mark all entries up to this one as handled: the cursor moves past it.
 function Entry:ack() end

@@ -9,12 +9,12 @@ local Node = {}
 
 ---@class holt.MqttOptions
 ---@field url? string `mqtt://host:1883` or `mqtts://host:8883`, also with `user:password@`. Default "mqtt://127.0.0.1".
----@field user? string The user at the broker. Default: none.
+---@field user? string Default: none.
 ---@field password? { file?: string, env?: string } The file or environment variable with the password.
 ---@field tls? boolean|holt.TlsOptions Default: on for `mqtts://`.
 ---@field timeout? number Seconds for a login, and for a call. Default 5.
 ---@field name? string In metrics. Default: the URL without its login.
----@field version? "5"|"3.1.1" The version of MQTT. Default "5".
+---@field version? "5"|"3.1.1" Default "5".
 ---@field client_id? string The id of the subscribing connection. Default: a random one.
 ---@field publisher_id? string The id of the publishing connection. Default: `client_id` and "-out".
 ---@field persistent? boolean The broker keeps the subscriptions of `client_id`, and their messages, while it is away. Default false.
@@ -91,16 +91,16 @@ local MqttSubscription = {}
 function MqttSubscription:close() end
 
 ---@class holt.BridgeOptions
----@field import? string|table Filters of topics, and pairs `[filter] = pattern of subjects`.
----@field export? string|table Patterns of subjects, and pairs `[pattern] = filter of topics`.
+---@field import? string|table Topic filters, and pairs `[filter] = subject pattern`.
+---@field export? string|table Subject patterns, and pairs `[pattern] = topic filter`.
 ---@field codec? "json"|"raw"|{ encode: function, decode: function } The codec of payloads. Default "json".
 ---@field group? string Bridges with the same group share the messages that they import. Default: none.
 ---@field name? string In messages and metrics. Default: the client's.
 ---@field timeout? number Seconds that this call waits for the broker to confirm the imports. Default: the client's.
 ---@field qos? 0|1|2 MQTT only; imports take at most 1. Default 1.
 ---@field retain? boolean MQTT only: the broker retains what is exported. Default false.
----@field import_requests? string|table NATS only: its requests that become calls; patterns as for `import`.
----@field export_requests? string|table NATS only: subjects, without wildcards, whose calls become its requests.
+---@field import_requests? string|table NATS only: requests that become calls; patterns as for `import`.
+---@field export_requests? string|table NATS only: subjects, without wildcards, whose calls become requests.
 ---@field concurrency? integer NATS only: requests in progress for each pattern or subject. Default 256.
 
 ---Carry messages between a broker's topics and subjects.

@@ -13,7 +13,7 @@ local holt = {}
 ---@field credentials? string Path of a `.creds` file, with a user's JWT and seed.
 ---@field tls? boolean|holt.TlsOptions Default: as the URL and the server ask.
 ---@field timeout? number Seconds for a login, a request, a flush, or room in the buffer. Default 5.
----@field keepalive? number Seconds of silence until it asks the server; after twice as many it reconnects. Default 10.
+---@field keepalive? number Seconds of silence until it pings the server; after twice as many it reconnects. Default 10.
 ---@field buffer_bytes? integer Bytes of messages that wait to be sent. Default 8 MiB.
 ---@field inbox? string The first words of the subjects of replies. Default "_INBOX".
 ---@field echo? boolean `false`: its subscriptions do not get its own messages. Default true.
@@ -42,11 +42,12 @@ function holt.nats(url, options) end
 
 ---@class holt.NatsFeedOptions
 ---@field stream string The name of a stream that exists.
----@field subject string|fun(entry: holt.Entry): string A text gets a dot and the entry's name. A function gets the payload as bytes.
+---A string is followed by a dot and the entry's name. A function gets the payload as bytes.
+---@field subject string|fun(entry: holt.Entry): string
 ---@field cursor? string The journal's cursor that keeps its position. Default "nats." and the stream's name.
 ---@field from? "start"|"now"|string|integer|table Where a new cursor begins. Default "start".
 ---@field filter? string|string[] Only messages of these names. Default: all but `EventPeer`.
----@field window? integer Entries on the way at most; to a replicated stream, one. Default 256.
+---@field window? integer The most entries in flight; one for a replicated stream. Default 256.
 
 ---@class holt.NatsStatus
 ---@field connected boolean
@@ -62,8 +63,8 @@ function holt.nats(url, options) end
 ---@field events holt.Emitter `connected`, `disconnected` (err, messages in doubt) and `error` (err).
 local Nats = {}
 
----Put a message into the client's buffer. It waits only for room in the buffer, or for the server with `confirm`. With `confirm` it may
----also return a connection error.
+---Put a message into the client's buffer. It waits only for room there. With `confirm` it waits for the server, and may also return a
+---connection error.
 ---@param subject string
 ---@param payload string
 ---@param options? holt.NatsPublishOptions
@@ -88,7 +89,7 @@ function Nats:request(subject, payload, options) end
 function Nats:subscribe(pattern, f, options) end
 
 ---Wait until the server has received all messages and subscriptions of this client. It may also return a connection error.
----`unknown` means that a connection broke with messages since the last flush.
+---`unknown` means that a connection broke after carrying messages since the last flush.
 ---@param options? holt.Timeout Default timeout: the client's.
 ---@return true|nil ok
 ---@return holt.Error? err unknown, permission, limit, timeout, closed

@@ -5,8 +5,8 @@
 ---@class holt
 local holt = {}
 
----Sockets. A call that waits parks only its task. A connection or server closes with the script whose top level, task or timer has opened
----it, unless `holt.stash` holds it. An idle connection keeps no process alive.
+---Sockets. A call that waits blocks only its task. A connection or server that the top level, a task or a timer opened closes with that
+---script, unless it is in `holt.stash`. An idle connection keeps no process alive.
 ---@class holt.Net
 ---@field socket table The interface of LuaSocket: docs/use/libraries.md#libraries-for-luasocket.
 local net = {}
@@ -52,8 +52,8 @@ function net.connect(address, options) end
 ---@field keepalive? integer Seconds of silence until TCP probes the other side; 0: never. Default 60.
 ---@field max_bytes? integer The most that one read returns. Default 1 MiB.
 
----Listen. The handler runs in a task for each connection, which closes when it returns. Without a handler call `accept`. What a handler
----raises is reported, except an error of its own connection.
+---Listen, and run the handler in a task for each connection. The connection closes when the handler returns. Without a handler, call
+---`accept`. A raised error is reported, unless it comes from the handler's own connection.
 ---
 --- - At a stop the port closes, and handlers have `drain_timeout` to end. Writes still work. A read gives `closed`: at once if the handler
 ---   has answered all that it has read, and otherwise after half a second of silence.
@@ -90,8 +90,8 @@ function Server:close() end
 ---@field version string "TLSv1.2" or "TLSv1.3"; in a simulation "simulated".
 ---@field names string[] Common name and DNS names of the other side's certificate; empty unless it was verified.
 
----A connection. A read that fails takes no bytes, so `read` still gives an unfinished line after `end_of_stream`. That code does not prove
----that the other side has sent everything: let your protocol mark its end.
+---A connection. A failed read consumes no bytes: if `read_line` fails with `end_of_stream`, `read` still returns the unfinished line. That
+---code does not prove that the other side has sent everything: let your protocol mark its end.
 ---
 ---If the other side vanishes, a read gives `connection_reset` after about twice `keepalive`. While written bytes are unacknowledged, the
 ---system's limit applies instead: about 15 minutes.

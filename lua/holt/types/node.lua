@@ -121,8 +121,8 @@ local Node = {}
 ---@return holt.Error? err timeout, closed
 function Node:flush(options) end
 
----Whether this start [continues where the last one stopped](../use/reconnects.md#restart-a-listener). If so, each event of the former
----subscriptions is handled once or counted by a `gap`. If not, reload the state that you derive from events.
+---Whether this start [continues where the last one stopped](../use/reconnects.md#restart-a-listener). If so, each event that the last start
+---subscribed to is handled once or counted by a `gap`. If not, reload the state that you derive from events.
 ---
 ---It waits for the first link, and for a round trip through all hubs. A client, an unnamed node, and a node that neither listens nor
 ---connects get `false` at once. The answer never changes, unless its reason is `"no_link"`.
@@ -131,12 +131,12 @@ function Node:flush(options) end
 ---@return holt.NotResumed|holt.Error|nil reason [Why not](../use/reconnects.md#why-a-start-has-not-resumed); after `nil`, `closed`.
 function Node:resumed(options) end
 
----Send an event to all other nodes that listen to its subject. Of the node's own handlers only those with `own = true` run. Waits while a
----linked peer is busy, or such a handler. See docs/use/events.md#backpressure: If one (`err.node`) takes nothing for 30 s, the error is
+---Send an event to all other nodes that listen to its subject. This node's handlers get it only with `own = true`. Waits while such a
+---handler or a linked peer is busy. See docs/use/events.md#backpressure: If one (`err.node`) takes nothing for 30 s, the error is
 ---`stalled`, and the others got the event. For a client, a frozen peer and an own handler, that time is one second.
 ---
----If the node has no peer, linked or absent, and none of its own handlers receives the event, it discards the event and counts it in
----`stats().no_peer`. A node that listens or connects also reports `dropped`, and warns at most once a minute.
+---If there is no peer, linked or absent, and no own handler gets the event, it is discarded and counted in `stats().no_peer`. A node that
+---listens or connects also reports `dropped`, and warns at most once a minute.
 ---@param subject string Words joined by dots: "order.new".
 ---@param ... any What the handlers get; nil is kept.
 ---@return true|nil ok
@@ -144,12 +144,13 @@ function Node:resumed(options) end
 function Node:emit(subject, ...) end
 
 ---Run `f(...)` for each event of another node whose subject the pattern covers. Events of one origin are handled one at a time, in order,
----unless `concurrency` (default 1) allows more. Of the nodes whose handlers have the same `group`, one handles each event.
+---unless `concurrency` (default 1) allows more.
 ---
----That is never the emitting node, except for events that its bridge imports. Each node gets its share in order. A group divides the work
----but not the traffic: each of its nodes, except a client, receives all events, and decodes only its own.
+---Handlers with the same `group` share the events: one node handles each, and each node gets its share in order. The emitting node gets no
+---share, except of the events that its bridge imports. A group divides the work but not the traffic: each node, except a client, receives
+---all events, and decodes only its share.
 ---
----With `own = true` the handler also gets the events that this node emits: later, in order, and as copies. It cannot have a `group`.
+---With `own = true` the handler also gets the events that this node emits: later, in order, and as copies. `own` excludes `group`.
 ---@param pattern string A subject; `*` is any one word, `>` at the end one or more: `order.*`, `sensor.>`.
 ---@param f function
 ---@param options? { concurrency?: integer, group?: string, own?: boolean }
@@ -168,13 +169,13 @@ function Node:subscribe(pattern, f, options) end
 ---Like `on`, for the next event only.
 ---@param pattern string
 ---@param f function
----@param options? { own?: boolean } `own` is as for `on`.
+---@param options? { own?: boolean }
 ---@return holt.Node|nil self
 ---@return holt.Error? err limit, closed
 function Node:once(pattern, f, options) end
 
 ---Remove a handler; without `f`, all handlers of that pattern. False if none existed.
----A handler with a `group` still handles the events that are on their way to it.
+---A handler with a `group` still handles its events in flight.
 ---@param pattern string
 ---@param f? function
 ---@return boolean found
@@ -193,7 +194,7 @@ function Node:serve(subject, f, options) end
 ---turns. A second node is asked only if the request certainly did not reach the first. After an error, `err.node` names the node that was
 ---asked, and `err.may_have_run` says whether its handler has run or still can.
 ---
----For `wait` seconds, a request is repeated if it certainly has not run, as while no node serves the subject.
+---With `wait`, a request that certainly has not run is retried for that many seconds, for example while no node serves the subject.
 ---@param subject string
 ---@param request? any One value; put several into a table.
 ---@param options? { timeout?: number, wait?: number } `timeout` bounds each attempt. Default: the node's `request_timeout`.
@@ -201,7 +202,7 @@ function Node:serve(subject, f, options) end
 ---@return holt.Error? err no_responder, timeout, unreachable, remote_error, too_large, buffer_full, limit, codec, closed
 function Node:call(subject, request, options) end
 
----Accept links at a further address. `:port` listens on 127.0.0.1, `localhost` also on ::1, and another name on all its addresses on this
+---Accept links at a further address. `:port` means 127.0.0.1, `localhost` adds ::1, and any other host name means all its addresses on this
 ---machine. A Unix socket of a dead process is replaced; anything else at its path gives `address_in_use`.
 ---@param address string
 ---@return true|nil ok
@@ -229,8 +230,8 @@ function Node:connect(address, options) end
 ---@return holt.Error? err closed
 function Node:disconnect() end
 
----Close the node in the steps of a stop: docs/run/reload.md. A second call closes at once. After `unreachable` the node is closed, and
----`err.undelivered` is the number of unacknowledged events, summed over the peers, which `dropped` reports too.
+---Close the node gracefully: docs/run/reload.md. A second call closes at once. The error `unreachable` means that the node has closed with
+---unacknowledged events. `err.undelivered` is their sum over all peers, and `dropped` reports them too.
 ---
 ---While the node closes, a raised `closed`, `unknown` or `no_quorum` does not count as a failure of the script.
 ---@param options? { timeout?: number } After this time the call returns, and the node continues to close.
@@ -301,9 +302,9 @@ function Node:settings() end
 ---| "disk_error" # (err) The data directory cannot be written, or is damaged.
 ---| "changes_missed" # (object, missed) Listeners of a shared object were too slow, and missed changes.
 
----`node.events`. The events from `joined` on occur only in a cluster.
+---`node.events`. `joined` and the events listed after it occur only in a cluster.
 ---
----A `gap` normally arrives where the missed events would have. It can follow later events if the missed ones could still arrive over
+---A `gap` normally arrives in the place of the missed events. It can come after later events if the missed ones could still arrive over
 ---another path, or if no node has reported their loss.
 ---@class holt.NodeEvents: holt.Emitter
 local NodeEvents = {}
@@ -336,9 +337,9 @@ function Service:close() end
 
 ---A node that this node is linked to, or connects to.
 ---@class holt.Peer
----@field name string|nil Known from `peerid` on.
----@field id string|nil Known from `peerid` on.
----@field address string The address that this node connects to; "" if the other side connected. At a client it changes with each move.
+---@field name string|nil Known after the event `peerid`.
+---@field id string|nil Known after the event `peerid`.
+---@field address string The address that this node connects to; "" if the other side connected. At a client it changes with the member.
 ---@field is_client boolean Whether the other node is a client of this member.
 ---@field node holt.Node
 ---@field events holt.Emitter The same events as `peer:on`.
@@ -380,9 +381,12 @@ function Peer:off(name, f) end
 function Peer:close() end
 
 ---The state of the link: `up`, `address`, `name`, `id`, `boot`, `buffered`, `buffered_bytes`, `acknowledged`, `received`, `dropped`,
----`attempts`, `connects`, `encrypted`, and `certificate_until`, the earliest end in the other node's chain, in seconds since 1970.
----`self` is true if the address is this node's own, and `probing` while further addresses of its name are tried for the first time.
----`silent` is true while the link is up, and the other node leaves a ping unanswered.
+---`attempts`, `connects`, `encrypted`, and:
+---
+--- - `certificate_until`: the earliest expiry in the peer's certificate chain, in seconds since 1970.
+--- - `self`: the address is this node's own.
+--- - `probing`: further addresses of the host name are getting their first try.
+--- - `silent`: the link is up, but a ping is unanswered.
 ---@return table|nil
 ---@return holt.Error? err closed
 function Peer:status() end
@@ -403,8 +407,8 @@ function Emitter:on(name, f) end
 ---@return self
 function Emitter:once(name, f) end
 
----Remove a handler; without `f`, all handlers of this name. False if none existed. No call of it begins afterwards, not even for an
----earlier event.
+---Remove a handler; without `f`, all handlers of this name. False if none existed. It is never called afterwards, even for an earlier
+---event.
 ---@param name string
 ---@param f? function
 ---@return boolean found

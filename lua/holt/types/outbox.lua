@@ -6,11 +6,12 @@
 local Node = {}
 
 ---@class holt.OutboxOptions
----@field name? string The same on every node, and another for each database. Default "main".
+---@field name? string The same on every node, and different for each database. Default "main".
 ---@field keep? number Seconds for which a relayed row stays in the table. Default 604800, which is 7 days.
----@field poll? number Seconds between two looks at the table without a notification. Default 0.5.
+---@field poll? number Seconds between reads of the table without a notification. Default 0.5.
 ---@field ttl? number Seconds of the lease of the relay. After a crash, another node takes over when it has expired. Default 5.
----@field feeds? string[] Workflows that get signals from this outbox. At a timeout and after a restore, they wait for it. Default: none.
+---Workflows that get signals from this outbox. At a timeout and after a restore, they wait for the relay.
+---@field feeds? string[] Default: none.
 ---@field batch? integer The most rows in one entry of the log. Default 1,000.
 
 ---Relay the rows of the table `holt.outbox`. Of the nodes that call this, one relays at a time.

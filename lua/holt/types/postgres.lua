@@ -18,7 +18,7 @@ local holt = {}
 ---@field max_waiting? integer The most calls that wait for a connection; more fail with `busy`, unsent. Default 10,000.
 ---@field max_bytes? integer The most memory for one result; beyond it the statement is canceled with `too_large`. Default 64 MiB.
 ---@field prepare? boolean `false`: frequent statements are not prepared. Default true.
----`false`: a connection is not reset after each call. That is faster, and an advisory lock, a temporary table or `set_config` stays for the
+---`false`: a connection is not reset after each call. That is faster, but an advisory lock, a temporary table or `set_config` stays for the
 ---connection's next user.
 ---@field reset? boolean Default true.
 
@@ -103,7 +103,7 @@ function Postgres:listen(channels, f, options) end
 function Postgres:status() end
 
 ---Close the client and its listeners, and cancel its statements. False if already closed.
----@param options? { timeout?: number } As for the other connectors; this call does not wait.
+---@param options? { timeout?: number } Unused: this call does not wait.
 ---@return boolean
 function Postgres:close(options) end
 

@@ -8,13 +8,14 @@ local holt = {}
 local Node = {}
 
 ---@class holt.RedisOptions
----@field url? string|string[] `redis://user:password@host:port/database`, or `rediss://` for TLS. The other options win over its parts.
----With `cluster`, a list names several servers to start from.
----@field host? string Name or address of the server. Default "127.0.0.1".
----@field port? integer Port of the server. Default 6379.
+---`redis://user:password@host:port/database`, or `rediss://` for TLS. The other options override its parts. With `cluster`, a list names
+---several servers to start from.
+---@field url? string|string[]
+---@field host? string Default "127.0.0.1".
+---@field port? integer Default 6379.
 ---@field user? string A user of the server's access list. Default: the user `default`.
 ---@field password? { file?: string, env?: string } The file or environment variable with the password.
----@field database? integer Number of the database. Default 0.
+---@field database? integer Default 0.
 ---@field cluster? boolean The server is one of a Redis Cluster: send each command to the server of its first key. Default false.
 ---@field tls? boolean|holt.TlsOptions Default: only with `rediss://`.
 ---@field timeout? number Seconds until a command that is not answered fails. Default 5.
@@ -22,7 +23,7 @@ local Node = {}
 ---@field prefix? string The prefix of the Redis keys of remote maps. Default "holt:".
 
 ---Create a client, which connects on first use.
----@param url? string|holt.RedisOptions A URL, or only the options.
+---@param url? string|holt.RedisOptions
 ---@param options? holt.RedisOptions
 ---@return holt.Redis
 function holt.redis(url, options) end
@@ -60,7 +61,7 @@ function Redis:send(commands, database) end
 function Redis:status() end
 
 ---Close the client. False if already closed.
----@param options? { timeout?: number } As for the other connectors; this call does not wait.
+---@param options? { timeout?: number } Unused: this call does not wait.
 ---@return boolean
 function Redis:close(options) end
 
@@ -72,7 +73,7 @@ function Redis:close(options) end
 ---@field clear fun()
 ---@field size fun(): integer
 ---@field keys fun(): any[]
----@field atomic? fun(change: fun(kept: string|nil): string) Store a text beside the entries, and change both atomically.
+---@field atomic? fun(change: fun(kept: string|nil): string) Store a progress marker in one transaction with the entries.
 
 ---A map's options are in docs/reference/maps.md#mapoptions.
 ---@class holt.RemoteMapOptions

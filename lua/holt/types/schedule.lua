@@ -6,7 +6,7 @@
 local Node = {}
 
 ---@class holt.ScheduleOptions
----@field id? string The schedule's name, the same on every member. Needed in a cluster, where each schedule of a node has its own.
+---@field id? string The schedule's name, the same on every member. In a cluster, each schedule needs a unique one.
 ---@field interval? integer Seconds between two runs, instead of the text.
 ---@field leader? boolean Only the leader runs it. Default: the first member that claims the due time.
 ---@field zone? string The time zone of the text: a name such as "Europe/Berlin", "local", or "utc", the default.

@@ -15,17 +15,17 @@
 ---@field listen? boolean false: the script alone names and links its nodes.
 ---@field seeds? integer Number of runs. Default 20; with `seed`, 1.
 ---@field seed? integer The first seed. Default 1.
----"none", "network" (cut, delay, drop), "deploy" (stop, reload, bad_reload), "all" (also crash, pause, skew), "throttle" (not part
----of "all"); or a list of these, with the mean seconds between two faults: `{ "cut", "deploy", every = 5 }`. `every` defaults to 2.
----"outside" (slow, unreachable, lost_request, lost_answer) strikes fakes, and is part of "network" and "all".
+---A fault, a group, or a list: `{ "cut", "deploy", every = 5 }`. `every` defaults to 2 seconds between faults, on average. The groups are
+---"outside" (slow, unreachable, lost_request, lost_answer, all at fakes), "network" (cut, delay, drop, "outside"), "deploy" (stop, reload,
+---bad_reload), and "all", which adds crash, pause and skew, but not throttle.
 ---@field faults? string|table Default "none".
----"none", "members" (add, remove, replace), "disk" (slow_disk, hung_disk), "all" (also deploy, rollback, away, clock), "stranger" and
----"one_off" (not part of "all"); or a list of these. `every` scales the time between two changes: `{ "members", "clock", every = 5 }`.
----`every` defaults to 2.
+---A change, a group, or a list: `{ "members", "clock", every = 5 }`. `every` defaults to 2, and scales the time between changes. The groups
+---are "members" (add, remove, replace), "disk" (slow_disk, hung_disk), and "all", which adds deploy, rollback, away and clock, but not
+---stranger or one_off.
 ---@field changes? string|table Default "none".
 ---Path of the script that the change "deploy" installs. If the nodes run several scripts, a table from old paths to new paths.
 ---@field next_script? string|table<string, string> Without it, each node gets its own script again.
----@field marks? string[] Each must be met by `holt.mark` in at least one seed.
+---@field marks? string[] `holt.mark` must reach each in at least one seed.
 ---@field setup? function|string Runs in each node before the script, at every start.
 ---@field allow? string[] What may reach the real machine: "files", "shell", "loadlib", names of C modules.
 ---@field errors? "fail"|"ignore" What an error of a script, or an exit code other than 0, does to the run. Default "fail".
@@ -39,8 +39,8 @@
 ---@field events integer Timers, messages and writes to disks.
 ---@field errors integer Errors of scripts that failed no run.
 ---@field hash string Over all runs.
----@field faults table<string, integer> How many were drawn of each kind.
----@field changes table<string, integer> How many were made of each kind.
+---@field faults table<string, integer> How many of each kind.
+---@field changes table<string, integer> How many of each kind.
 ---@field marks table<string, { count: integer, seeds: integer }> How often each was met, and in how many seeds.
 ---@field warning? string What kept a long wait from skipping quiet time. It is also printed at once.
 ---@field failure? { seed?: integer, message: string, faults?: integer, story?: string[], text: string } The first failure, shrunk.
@@ -48,8 +48,7 @@
 ---The `s` of a scenario. A node is given by its name, or by its index in `nodes`. Times are seconds.
 ---
 ---With `holt.net`, simulated nodes reach each other as `NAME:PORT`, under the faults of the seed. A Unix socket stays within its node. TLS
----reads no file and gives no names, and there are no keep-alive probes. A cut loses all datagrams, and a delay reorders them. For five
----seconds after a `drop`, about one in four is lost, one in four is repeated, and each is up to 0.2 s late.
+---reads no file and gives no names, and there are no keep-alive probes. A cut loses all datagrams, and a delay reorders them.
 ---@class holt.Scenario
 ---@field seed integer The seed of this run.
 ---@field nodes string[] Names.
@@ -63,13 +62,13 @@ function Scenario:now() end
 ---@param seconds number
 function Scenario:run(seconds) end
 
----Run `f(s)` at that time, beside the rest of the scenario. The run lasts until it has returned.
+---Call `f(s)` at that time, concurrently with the scenario. The run lasts until `f` has returned.
 ---@param time number
 ---@param f function
 function Scenario:at(time, f) end
 
 ---Wait until each running node is ready, and has announced its subscriptions.
----@param options? { timeout?: number } The run fails if the wait for a node to be ready takes longer.
+---@param options? { timeout?: number } The run fails if a node takes longer.
 function Scenario:ready(options) end
 
 ---As `math.random`, from the seed.
@@ -78,7 +77,7 @@ function Scenario:ready(options) end
 ---@return number
 function Scenario:random(low, high) end
 
----Add a line to the story; with more arguments, as `string.format` makes it.
+---Add a line to the story that a failure prints. With more arguments, it uses `string.format`.
 ---@param text string
 ---@param ... any
 function Scenario:note(text, ...) end
@@ -211,12 +210,13 @@ function Scenario:throttle_uplink(rate, nodes) end
 ---@return integer
 function Scenario:bytes(from, to) end
 
----Reset the connections; bytes in flight are lost. For five seconds datagrams are lost, repeated and reordered.
+---Reset the connections; bytes in flight are lost. For five seconds, about one datagram in four is lost, one in four is repeated, and each
+---is up to 0.2 s late.
 ---@param a? string|string[] Default all.
 ---@param b? string|string[] Default all others.
 function Scenario:drop(a, b) end
 
----End all drawn faults, wait for the end of a drawn change in progress, and draw no more.
+---End all random faults, wait for a random change in progress, and inject no more.
 ---@param options? { timeout?: number } The run fails if the wait takes longer.
 function Scenario:calm(options) end
 
@@ -234,9 +234,11 @@ function Scenario:stop(node, options) end
 ---@param options? { args?: string[], timeout?: number } `timeout` is as for `s:stop`.
 function Scenario:restart(node, options) end
 
----Reload the script of a node as `holt reload` does, and wait until its top level has ended. `script`: the text of this file takes its
----place, also at later starts. `fail`: the script raises an error at the end of its top level, so the node refuses it.
----`force`: as `holt reload --force`.
+---Reload the script of a node as `holt reload` does, and wait until its top level has ended.
+---
+--- - `script`: this file replaces the script, also at later starts.
+--- - `fail`: the top level raises an error at its end, so the node refuses the script.
+--- - `force`: as `holt reload --force`.
 ---@param node string|integer
 ---@param options? { script?: string, fail?: boolean, force?: boolean, timeout?: number } The reload continues after a timeout.
 ---@return string[]|nil notes What the reload could not change.
@@ -262,12 +264,12 @@ function Scenario:skew(node, seconds) end
 ---@param time number Seconds since 1970.
 function Scenario:set_clock(node, time) end
 
----Let each sync of the node's disk take that much longer, also after a restart. Not under `test.real`.
+---Slow each sync of the node's disk by that much, also after a restart. Not under `test.real`.
 ---@param node string|integer
 ---@param seconds number
 function Scenario:slow_disk(node, seconds) end
 
----Let no write to the node's disk end, also after a restart. Not under `test.real`.
+---Make all writes to the node's disk hang, also after a restart. Not under `test.real`.
 ---@param node string|integer
 function Scenario:hang_disk(node) end
 
@@ -322,8 +324,8 @@ function Scenario:remove(node, options) end
 ---@field pause? number Seconds between two nodes. Default 1.
 ---@field timeout? number Seconds for the reload or stop of each node, and again until it is ready, instead of 120.
 
----Give one node after the other a script, with the modules beside it, and wait until each is ready. A node that is down gets the script
----at its next start. The deploy stops at a node that refuses the reload, exits, or is not ready within 120 s; `err.node` names it.
+---Deploy a script, with the modules in its directory, to one node at a time, waiting until each is ready. A node that is down gets the
+---script at its next start. The deploy stops at a node that refuses the reload, exits, or is not ready within 120 s; `err.node` names it.
 ---@param script string Its path.
 ---@param options? holt.RolloutOptions
 ---@return true|nil ok
@@ -361,7 +363,7 @@ function History:check() end
 ---@field reply? string NATS: the subject for the reply.
 ---@field headers? table NATS.
 
----An outside server, played by the spec.
+---A fake of an outside server.
 ---@class holt.StandIn
 ---@field name string As it was given.
 ---@field count integer Requests that it has carried out.

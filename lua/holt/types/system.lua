@@ -8,8 +8,8 @@ local holt = {}
 ---Other programs. They stay in holt's process group, so they can use the terminal and get its Ctrl-C. They get the limit of open files
 ---that holt was started with, and only the standard streams.
 ---
----A stop or reload ends the programs of the top level and its tasks, and their descendants: with SIGTERM, and SIGKILL a second later. A
----stop also ends a handler's programs, unless the script has dropped the handle and its pipes.
+---A stop or reload ends the programs that the top level or its tasks started, with their descendants: SIGTERM, then SIGKILL a second later.
+---A stop also ends a handler's programs, unless the script has dropped the handle and its pipes.
 ---
 ---A program gets SIGKILL when the node's process ends in any way. A daemon that has forked lives on.
 ---@class holt.Processes
@@ -23,9 +23,9 @@ local process = {}
 ---@field directory? string Where it runs.
 
 ---@class holt.SpawnOptions
----@field stdin? "pipe"|"inherit" Where it reads. Default "pipe".
----@field stdout? "pipe"|"inherit" Where it writes. Default "pipe".
----@field stderr? "pipe"|"inherit" Where it writes errors. Default "inherit".
+---@field stdin? "pipe"|"inherit" Default "pipe".
+---@field stdout? "pipe"|"inherit" Default "pipe".
+---@field stderr? "pipe"|"inherit" Default "inherit".
 ---@field env? table<string, string|false> Variables to add; false removes one.
 ---@field directory? string Where it runs.
 

@@ -11,7 +11,7 @@ local test = {}
 ---whole topology file sees `env`. See docs/use/testing.md#data-directories: Each data directory of the topology is replaced by an empty
 ---one, unless the spec has chosen it.
 ---@param topology string|holt.TopologyFile Path of a topology file, or what such a file returns. A table needs no `base_port`.
----@param options? { args?: string[], env?: table<string, string>, options?: holt.NodeOptions, timeout?: number } Wins over the topology.
+---@param options? { args?: string[], env?: table<string, string>, options?: holt.NodeOptions, timeout?: number } Overrides the topology.
 ---@return holt.TestGroup
 function test.up(topology, options) end
 
@@ -31,9 +31,9 @@ function test.start(options) end
 ---@param options? holt.Timeout Default timeout: 10.
 function test.settle(options) end
 
----Switch pedantic mode on. With `false`, unexpected errors and crashes are only printed, and fail no spec. This holds to the end of the
----spec, `describe` or file that calls it; in a helper of busted, for all files. See docs/use/testing.md#pedantic-mode: There a service in
----the spec's process must not raise, `test.up` and `restart` wait for the top level of each script, and `cut` refuses unknown names.
+---Switch pedantic mode on. With `false`, unexpected errors and crashes are only printed, and fail no spec. The setting lasts to the end of
+---the calling spec, `describe` or file; in a busted helper, for all files. See docs/use/testing.md#pedantic-mode: There a service in the
+---spec's process must not raise, `test.up` and `restart` wait for the top level of each script, and `cut` refuses unknown names.
 ---@param is_on? boolean Default true.
 function test.pedantic(is_on) end
 
@@ -104,7 +104,7 @@ function test.holt(...) end
 function test.lua(code) end
 
 ---End all nodes and programs that the kit has started, and remove the directory. A script that runs without busted calls this at its end.
----@param options? { timeout?: number } The timeout is for the end of each process.
+---@param options? { timeout?: number } For each process.
 function test.stop_all(options) end
 
 ---Wait until `check()` returns something true, and return that.
@@ -140,7 +140,7 @@ function test.wait_until(what, check, options) end
 ---@field input? boolean Whether the spec writes to its standard input.
 ---@field prefix? string[] Words in front of the command, such as `{ "nice" }`.
 ---@field options? table Options of holt.node, which win over those of the script. Tables such as `cluster` belong in the script.
----@field program? string Another program `holt`, for this node.
+---@field program? string Another `holt` executable, for this node.
 ---@field control? string Another name for its control socket, for two nodes of one name.
 
 ---A program with its arguments: `{ "redis-server", "--port", port }`.
@@ -169,7 +169,7 @@ function Program:is_running() end
 
 ---Write to its standard input. It needs `input = true`.
 ---@param text string
----@param options? { timeout?: number } With a timeout, the spec fails if the pipe stays full for that long.
+---@param options? { timeout?: number } The spec fails if the pipe stays full that long.
 function Program:write(text, options) end
 
 ---Close its standard input.
@@ -204,7 +204,7 @@ function Program:pause() end
 ---Resume a frozen process.
 function Program:resume() end
 
----Wait until its present process has printed something.
+---Wait until its current process prints a match.
 ---@param pattern string A Lua pattern.
 ---@param options? number|{ timeout?: number, since_restart?: boolean } `since_restart = false`: also read the output of earlier processes.
 ---@return string match The match, or its first capture.
@@ -229,8 +229,8 @@ function Node:address() end
 ---@return string
 function Node:http_address(options) end
 
----Run Lua in the node. `node`, `holt` and the globals of the script are there.
----`node:eval(f, ...)` runs a function, with copies of the arguments and of the spec's local variables that it uses. It takes no options.
+---Run Lua in the node. It can use `node`, `holt` and the script's globals. `node:eval(f, ...)` runs a function, with copies of the
+---arguments and of the spec's local variables that it uses. That form takes no options.
 ---@param code string An expression, or statements.
 ---@param options? holt.Timeout Default timeout: 10.
 ---@return any ... What the code returns.
@@ -239,7 +239,7 @@ function Node:eval(code, options) end
 
 ---Emit an event from this node.
 ---@param subject string
----@param ... any What `node:emit` takes.
+---@param ... any
 function Node:emit(subject, ...) end
 
 ---What `node:status()` returns in the node; nil while it does not answer.
@@ -256,7 +256,7 @@ function Node:wait_for(condition, options) end
 
 ---Call a function in the node until it returns a true value, and return that. The wait fails after 10 seconds, or if the function raises.
 ---@param f function It is copied to the node, as for `eval`.
----@param ... any Its arguments.
+---@param ... any
 ---@return any value
 function Node:wait_eval(f, ...) end
 
@@ -348,18 +348,18 @@ function Group:wait_for(condition, options) end
 
 ---Call a function in each node until it returns a true value there.
 ---@param f function
----@param ... any Its arguments.
+---@param ... any
 ---@return table<string, any> values The values by name.
 function Group:wait_eval(f, ...) end
 
----Wait until the present process of each node has printed something.
+---Wait until each node's current process prints a match.
 ---@param pattern string A Lua pattern.
 ---@param options? number|{ timeout?: number, since_restart?: boolean } `since_restart = false`: also read the output of earlier processes.
 ---@return table<string, string> matches The matches by name.
 function Group:wait_output(pattern, options) end
 
----End the links between this group and other nodes, and refuse new ones until `heal`. The links inside the group stay. The group of all
----nodes of `test.up` and `test.run` cuts each from each.
+---End the links between this group and other nodes, and refuse new ones until `heal`. The links inside the group stay. A group that has all
+---nodes of `test.up` and `test.run` instead cuts every link.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
 ---@param options? { silent?: boolean, timeout?: number } `silent`: links stay, and their bytes are held up.
 ---@overload fun(self: holt.TestGroup, options: { silent?: boolean, timeout?: number })

@@ -30,7 +30,7 @@
 ---@field script? string Default: the file's.
 ---@field args? string[] Default: the file's.
 ---@field env? table<string, string> Merged over the file's.
----@field options? holt.NodeOptions Merged over the file's; so is `cluster`, unless it has `members`, `join` or `client`.
+---@field options? holt.NodeOptions Merged over the file's. `cluster` is merged too, unless it has `members`, `join` or `client`.
 ---@field restart? "always"|"on-failure"|"never" Default: the file's.
 
 ---What `require "holt.topology"` returns: functions that say which node connects to which. They take names, or nodes as above.

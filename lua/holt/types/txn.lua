@@ -13,7 +13,7 @@ local Txn = {}
 ---@return any value
 function Txn:get(object, key) end
 
----The values of those keys or fields that are there, by key. It is `t:get` for each key, but a client reads them in one round trip.
+---The values of the keys or fields that exist, by key. A client reads them all in one round trip.
 ---@param object holt.Map|holt.Record
 ---@param keys any[]
 ---@return table values
@@ -89,8 +89,8 @@ function Txn:push(queue, ...) end
 ---Add a job to a queue, as `queue:put` does. This transaction does not see the job. The commit fills the returned table; for a duplicate,
 ---it names the earlier job.
 ---
----Beside `t:ack`, and in `w:txn` or `collect`, a job without `id` gets an id that derives from the acknowledged job or entry, or from the
----step. So it keeps its `unique_key` after a restore.
+---In a transaction with `t:ack`, and in `w:txn` or `collect`, a job without `id` derives its id from the acknowledged job or entry, or the
+---step. A repeat after a restore thus has the same `unique_key`.
 ---@param queue holt.Queue
 ---@param item any
 ---@param options? holt.PutOptions|{ entry?: holt.Entry } `entry`: in a journal's batch, the entry that causes this job.
@@ -116,8 +116,8 @@ function Txn:abort(err) end
 ---Acknowledge a job with the writes of this transaction, which therefore happen exactly once. If the lease is lost, the transaction fails
 ---with `timeout`.
 ---
----The handler of a journal's group can acknowledge its entry, or the list of its batch, in the same way. The transaction fails with
----`exists` if an entry is already acknowledged, and with `fenced` if another member has taken over.
+---A journal's consumer group acknowledges its entry, or a batch's list of entries, in the same way. The transaction fails with `exists` if
+---an entry is already acknowledged, and with `fenced` if another member has taken over.
 ---@param job holt.Job|holt.Entry|holt.Entry[]
 ---@param options? { result?: any }
 function Txn:ack(job, options) end

@@ -5,7 +5,7 @@
 ---@class holt.Net
 local net = {}
 
----UDP, as client and as server, without broadcast or multicast. A host name stands for one address: its first of IPv4, if it has any.
+---UDP, as client and as server, without broadcast or multicast. A host name resolves to one address: its first IPv4 address, if any.
 ---@class holt.Udp
 local udp = {}
 

@@ -9,8 +9,8 @@ local Node = {}
 local Txn = {}
 
 ---@class holt.WorkflowOptions
----@field version? integer This code's version. A run keeps its starting version, and older code leaves that run alone. Default 1.
----@field keep? number Seconds for which a run that has ended keeps its result and its id. Default 86400.
+---@field version? integer This code's version. A run keeps its starting version, and older code never executes it. Default 1.
+---@field keep? number Seconds for which an ended run keeps its result and its id. Default 86400.
 ---@field archive? string|holt.Queue This queue gets each ended run and round as a job, whose body is an `ArchivedRun`.
 ---@field workers? integer Runs that this node works on at once. Waiting runs do not count. Default 16.
 ---@field strict? boolean Code that skips an attempted step has a replay mismatch. With false it only gets a warning. Default true.
@@ -18,10 +18,10 @@ local Txn = {}
 ---@field backoff? number|{ min?: number, max?: number } As for a queue.
 ---@field visibility? number As for a queue.
 ---@field timeout? number Seconds that one attempt of a step may take. Default: no limit.
----@field rate? number Runs that begin or continue in a second.
+---@field rate? number The most runs that start or continue per second.
 ---@field per_tenant? { workers?: integer, rate?: number } As for a queue.
 
----Get a workflow. With `f`, this node works on its runs, which call `f(w, input)`.
+---Get a workflow. With `f`, this node executes the workflow's runs by calling `f(w, input)`.
 ---@param name string Letters, digits, `_` and `-`.
 ---@param options? holt.WorkflowOptions
 ---@param f? fun(w: holt.Run, input: any): any, any
@@ -70,7 +70,7 @@ function Node:workflows(options) end
 
 ---@alias holt.HoldKind "pause"|"limit"|"key"|"worker"|"code"|"quota"|"child"|"job"|"signal"|"time"|"backoff"|"stuck"|"outbox"|"journal"
 
----The one thing that holds an open run.
+---What an open run waits for.
 ---@class holt.RunHold
 ---@field kind holt.HoldKind
 ---@field text string The same in words.
@@ -83,7 +83,7 @@ function Node:workflows(options) end
 ---@field state? holt.RunState|"failing"|"ended" Without it, the open runs. `failing` selects runs whose last attempt failed.
 ---@field tenant? string Only the runs of this tenant.
 ---@field prefix? string Only the runs whose ids begin with this. A page of open runs may then be short or empty, and have `has_more`.
----@field since? number Only the runs that ended at this time or later. With it or `before`, runs are sorted by their end, and else by id.
+---@field since? number Only the runs that ended at this time or later. `since` and `before` sort by end time instead of id.
 ---@field before? number Only the runs that ended before this time.
 
 ---@class holt.RunPageOptions: holt.RunListOptions
@@ -105,12 +105,12 @@ function Node:workflows(options) end
 ---@field state? "open"|"running"|"waiting"|"stuck"|"failing" Only the runs in this state.
 
 ---@class holt.RetryOptions
----@field skip? string The name of a step that the code lacks, or of a stuck wait, which times out. A selection retries only runs with it.
+---@field skip? string Skip this step, which the code lacks, or time out this stuck wait. A selection retries only runs that have it.
 ---@field timeout? number Seconds to wait for the cluster, for each run.
 
 ---@class holt.RetrySelection: holt.RetryOptions
 ---@field tenant? string Only the runs of this tenant.
----@field state? "stuck"|"failing" With `failing`, runs that wait for their next attempt have it now.
+---@field state? "stuck"|"failing" `failing` starts the next attempt of runs in backoff now.
 
 ---@class holt.RunInfo: holt.RunSummary
 ---@field held_by? holt.RunHold Absent while a worker has the run, and after its end.
@@ -128,13 +128,13 @@ function Node:workflows(options) end
 ---@field inbox { name: string, value: any, at: number }[] Signals that no wait has taken.
 ---@field steps holt.StepInfo[] In the order in which they began.
 ---@field attempted holt.AttemptedStep[] The steps, transactions and compensations that have started, even without a record.
----@field timeline holt.RunPhase[] Where its time has gone, beside the sleeps, waits, children and jobs in `steps`.
+---@field timeline holt.RunPhase[] How it spent its time, apart from the sleeps, waits, children and jobs in `steps`.
 
 ---@class holt.AttemptedStep
 ---@field name string Empty for the kind `function`.
 ---@field kind "step"|"txn"|"undo"|"each"|"function" With `function`, the errors were raised outside steps.
 ---@field began number When its first attempt began.
----@field attempts integer With the one that succeeded, and those whose worker died or stopped.
+---@field attempts integer Including the successful one, and those whose worker died or stopped.
 ---@field error? string The first 200 bytes of its last error, also after a success.
 ---@field version? integer The code version of its last attempt.
 ---@field worker? string The node of its last attempt.
@@ -166,7 +166,7 @@ function Node:workflows(options) end
 ---@field target? string The workflow of the child, or the queue of the job.
 ---@field id? string The child's or job's id.
 ---@field is_stuck? boolean The child is stuck.
----@field attempts? integer Of a job that has ended, with the one that succeeded.
+---@field attempts? integer Of an ended job, including the successful one.
 ---@field last_error? string Up to 200 bytes of the error of that job's last failed attempt, or a note that the expired job may have run.
 ---@field counts? { begun: integer, done: integer, failed: integer, total?: integer } The items of `w:each`.
 
@@ -199,14 +199,14 @@ function Workflow:signal(id, name, value, options) end
 ---@return holt.Error? err not_found, no_quorum, unknown, timeout, closed
 function Workflow:cancel(id, options) end
 
----Resume a stuck run, a selection, or without either all stuck runs. Returns how many.
+---Resume one stuck run, a selection of runs, or by default all stuck runs. Returns how many.
 ---@param id? string|holt.RetrySelection
 ---@param options? holt.RetryOptions
 ---@return integer|nil
 ---@return holt.Error? err not_found, no_quorum, unknown, timeout, closed
 function Workflow:retry(id, options) end
 
----Run an ended run again from its first step, with its input and with new idempotency keys. False if it is open.
+---Restart an ended run from its first step, with its input and with new idempotency keys. False if it is open.
 ---@param id string
 ---@param options? { timeout?: number }
 ---@return boolean|nil
@@ -247,7 +247,7 @@ function Workflow:runs(options) end
 ---@return holt.Error? err invalid, no_quorum, timeout, closed
 function Workflow:page(options) end
 
----Stop all workers from taking runs, or those of `tenant`, until `resume` or for `seconds`.
+---Stop workers from taking any runs, or the runs of `tenant`, until `resume` or for `seconds`.
 ---@param options? { tenant?: string, seconds?: number, timeout?: number }|number A number means `seconds`.
 ---@return true|nil
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
@@ -301,7 +301,7 @@ function Txn:start(workflow, id, input, options) end
 ---@return boolean
 function Txn:signal(workflow, id, name, value, options) end
 
----The `w` of a workflow's function. Each call has a name of 1 to 200 bytes, which the run uses once.
+---The `w` of a workflow's function. Each call needs a name of 1 to 200 bytes, unique within the run.
 ---@class holt.Run
 ---@field id string
 ---@field version integer The workflow's `version` when the run began.
@@ -332,7 +332,7 @@ local Run = {}
 ---@class holt.JoinOptions
 ---@field timeout? number Seconds until the join returns `nil` and an error with the code `timeout`. The children and jobs continue.
 
----The options of `w:start` or `w:put` apply to each item. So does `timeout`, which cancels a late child as it does a late job.
+---The options of `w:start` or `w:put` apply to each item. `timeout` cancels each late child or job.
 ---@class holt.EachOptions: holt.BranchJobOptions
 ---@field limit? integer Items that are open at once, up to 1000. Default 100.
 ---@field failures? number Items that may fail before the call fails. Default 0.
@@ -421,7 +421,7 @@ function Run:start(name, workflow, input, options) end
 function Run:put(name, queue, body, options) end
 
 ---Wait for a child or a job. Returns its result (`true` for none), or `nil` and why it failed. With a table, waits for all, and returns
----their results under the same keys, or `nil` and the first error: in the order of numeric keys, and then of the branches' names.
+---their results under the same keys, or `nil` and the first error. Errors are ordered by numeric key, and then by branch name.
 ---@param branches holt.Branch|table<any, holt.Branch>
 ---@param options? holt.JoinOptions
 ---@return any result
@@ -456,6 +456,6 @@ function Run:has(name) end
 ---@return boolean
 function Run:began(name) end
 
----Restart the run with this input and the current version. Records and undos are dropped, the inbox stays. It does not return.
+---Restart the run as a new *round*, with this input and the current version. Records and undos are dropped; the inbox stays. Never returns.
 ---@param input? any
 function Run:again(input) end
