@@ -81,6 +81,25 @@ describe("a member's own event that has timed out on its way", function()
   end
 end)
 
+describe("a client's publish that times out behind its earlier events", function()
+  test.sim("gets none of those refused", { script = test.write("node.lua", SCRIPT), nodes = 3, clients = 1, seeds = 1 }, function(s)
+    s:ready()
+    s:eval("n3", "subscribe()")
+    s:eval("c1", "assert(node:barrier() and lots:publish('price', 0))")
+    s:throttle(200000, "c1")
+    s:eval("c1", [[
+      local patient, hasty = node:emitter("lots", { request_timeout = 60 }), node:emitter("lots", { request_timeout = 0.5 })
+      for price = 1, 5 do
+        assert(patient:notify("price", price, ("x"):rep(200000)))
+      end
+      holt.go(function() hasty:publish("price", 6) end)
+    ]])
+    s:run(15)
+    local heard = lists.filter(s:eval("n3", "heard"), function(price) return price ~= "resync" and price ~= 6 end)
+    assert.same({ 0, 1, 2, 3, 4, 5 }, heard)
+  end)
+end)
+
 describe("a client that names another publisher", function()
   test.sim("gets no event of that one refused", { script = test.write("node.lua", SCRIPT), nodes = 3, clients = 1, seeds = 1 }, function(s)
     s:ready()

@@ -15,7 +15,7 @@ local M = {}
 
 local ERROR_BYTES_MAX = 16 * 1024
 local NONE = {}
-local OVERTAKEN = "emitter '%s': a later event of the same publisher has overtaken this one, so it was not handled"
+local OVERTAKEN = "emitter '%s': a later event of the same publisher, or a resync, has overtaken this one, so it was not handled"
 local MARKER = requests.MARKER
 local RESYNC = requests.RESYNC
 

@@ -4,7 +4,7 @@
 --   subscription left. One request for each node and emitter is in flight, however many events it stands for.
 -- - That member may stop before the node is back. So a node also fires `resync` itself after an outage of its own.
 -- - An event that a later one of its publisher has overtaken, as in a member that was frozen, is refused and so counts as missed.
---   So is an unconfirmed event that its own request for `resync` has overtaken.
+--   The request for `resync` overtakes in the same way the unconfirmed event, and all earlier ones of its publisher.
 -- @module holt.emitter.missed
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
@@ -39,7 +39,7 @@ local REPLACED = { wrong_kind = true, option_conflict = true } -- Another object
 ---@field timeout number Of the next request.
 ---@field is_due boolean An event was not confirmed, and no request that stands for it is in flight or was answered.
 ---@field is_asking boolean A request is in flight.
----@field stamps table<string, integer> By publisher: the lowest stamp that may run after `resync`. Earlier ones may be on their way.
+---@field stamps table<string, integer> By publisher: the lowest stamp that the node may still handle after `resync`.
 
 --- At the subscriber ---------------------------------------------------------------------------------------------------
 
@@ -59,7 +59,7 @@ function M.fire(inbox)
   end)
 end
 
----Take note of a stamp. False: a later one of that publisher has come before, and `resync` follows.
+---Take note of a stamp. It returns false, and `resync` follows, if the inbox has had a higher stamp of that publisher.
 ---@type fun(inbox: holt.Inbox, publisher: string, stamp: integer): boolean
 function M.admit(inbox, publisher, stamp)
   local recent = inbox.recent_stamps
@@ -138,7 +138,7 @@ local function ask(node, name, debt)
     debt.is_asking = false
     if is_heard ~= nil then
       debt.timeout = RETRY_DELAY
-    elseif err.code == "too_large" then -- The event `resync` matters more than the stamps.
+    elseif err.code == "too_large" then -- The stamps of very many clients do not fit into a frame.
       debt.is_due = true
       debt.stamps = {}
     elseif err.code ~= "denied" then
@@ -194,7 +194,7 @@ end
 ---The node of this send queue has not confirmed an event of the emitter. This function does not wait.
 ---@param emitter { node: holt.Node, name: string, agreement: string, _publisher: string }
 ---@param queue { id: integer, subject: string }
----@param stamp? integer That of the request, if it may still be on its way.
+---@param stamp? integer The stamp of the unconfirmed request, if that request may still be on its way.
 function M.note(emitter, queue, stamp)
   local node = emitter.node
   local name = emitter.name

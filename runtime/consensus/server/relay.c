@@ -447,8 +447,9 @@ static void on_end(struct holt_relayed *base) {
   free(relayed);
 }
 
-/* Only members write the stamps that order an emitter's events, or one client could have the events of
- * another refused. A client of 0.9.0 calls subscribers itself, with an array of at most five fields. */
+/* A stamp orders the events of an emitter's publisher. A client must not write one: with a false stamp, a
+ * subscriber would refuse the events of another publisher. A client of 0.9.0 calls subscribers itself, with a
+ * MessagePack array of at most five fields. Any other request to a subscriber may have a stamp. */
 static bool may_have_stamp(const struct holt_wire_call *wire) {
   enum { MSGPACK = 1 };                              /* The number of that codec in a CALL. */
   enum { EMPTY_ARRAY = 0x90, ARRAY_OF_FIVE = 0x95 }; /* The first bytes of these in MessagePack. */

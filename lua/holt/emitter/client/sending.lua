@@ -24,6 +24,7 @@ local BYTES_MAX = 16 * 1024 * 1024 -- Bytes of the batches without a reply.
 local WINDOW = 4 * 1024 * 1024 -- Bytes of `notify` that the member holds for this client, counted for each subscriber.
 local AUDIENCE_TTL = 2 -- Seconds for which `notify` relies on a reply that has counted the subscribers of its event.
 local NAMES_TIMEOUT = 3 -- Seconds that a failed batch waits for the names of its subscribers.
+local EARLIER_POLL = 0.1 -- Seconds between two checks whether the batches before a failed one have ended.
 local FAILOVER_DELAY = 0.25 -- Seconds in which the events that a lost member has sent can arrive, before the next one sends later ones.
 local TIMEOUT_MAX = 1e6 -- Seconds. A call cannot carry an endless timeout.
 
@@ -135,6 +136,7 @@ end
 
 -- Report the nodes that may have missed the events of a failed batch. The member that names them also asks them to fire `resync`, so
 -- the question is repeated in the background until a member answers. Without their names, `publish` fails as a whole.
+-- The batch's stamp makes those nodes refuse earlier batches too, so the member gets it only after all earlier batches have ended.
 ---@param batch holt.ClientBatch
 ---@param err holt.Error
 ---@param has_member boolean False if the batch has failed for want of one.
@@ -144,14 +146,19 @@ local function report_failed(batch, err, has_member)
   local events = names_of(batch)
   local node = emitter.node
   local distinct = lists.keys(lists.set(events))
-  local stamp = batch.request.stamp
-  local function ask_names(timeout)
+  local queue = assert(node._batch_queue)
+  queue:mark_ended(batch)
+  local function ask_names(timeout, stamp)
     return ask.call(node, timeout, "emitters.doubt", emitter.name, emitter.agreement, distinct, stamp, core.cluster_self(node), only)
   end
-  local subscribers = has_member and ask_names(math.min(emitter.timeout, NAMES_TIMEOUT))
-  if not subscribers then
+  local stamp = queue.oldest_open > batch.number and batch.request.stamp or nil
+  local subscribers = has_member and ask_names(math.min(emitter.timeout, NAMES_TIMEOUT), stamp)
+  if not subscribers or not stamp then
     core.go_uncounted(function()
-      while node:is_open() and errors.is_transient(select(2, ask_names(ask.ASK_AGAIN))) do
+      while node:is_open() and queue.oldest_open < batch.number do
+        core.sleep(EARLIER_POLL)
+      end
+      while node:is_open() and errors.is_transient(select(2, ask_names(ask.ASK_AGAIN, batch.request.stamp))) do
         core.sleep(1)
       end
     end)
@@ -205,6 +212,8 @@ local function queue_of(node)
       last = 0,
       unanswered = {}, ---@type table<holt.ClientBatch, true> The batches that count in `bytes`.
       bytes = 0,
+      oldest_open = 1, -- The number of the oldest batch that has not ended.
+      ended = {}, ---@type table<integer, true> The numbers of the later batches that have ended.
       room = wait_queue.new(), -- The callers that wait because of BYTES_MAX. Each has a `size`.
       in_flight = 0, -- The number of batches whose outcome the member has not told in full.
       window_bytes = 0, -- The cost and the number of the batches of `notify` that are sent, and have had no reply.
@@ -233,8 +242,19 @@ function Queue:answer(batch)
   end
 end
 
+---The batch will not be sent again. It may be marked already.
+---@param batch holt.ClientBatch
+function Queue:mark_ended(batch)
+  self.ended[batch.number] = batch.number >= self.oldest_open or nil
+  while self.ended[self.oldest_open] do
+    self.ended[self.oldest_open] = nil
+    self.oldest_open = self.oldest_open + 1
+  end
+end
+
 ---@param batch holt.ClientBatch
 function Queue:finish(batch)
+  self:mark_ended(batch)
   self:answer(batch)
   if batch.request.kind == "notify" then
     write_order.release(self.node, batch.hold)

@@ -71,7 +71,7 @@ local function open(emitter, receivers)
     emitter = emitter,
     receivers = receivers,
     events = {}, ---@type string[]|nil It has the name and the bytes of each event, until they are sent.
-    stamp = requests.stamp(emitter), -- A later request ends the batch, and has its own stamp by then.
+    stamp = requests.stamp(emitter), -- Not at the flush: the request that causes the flush has its stamp by then, and is sent later.
     size = 0,
     size_max = math.min(BATCH_BYTES, emitter.bytes_max),
     pool = assert(emitter.node._send_pool),

@@ -2,16 +2,16 @@
 --
 -- | request                                              | reply                                                |
 -- |------------------------------------------------------|------------------------------------------------------|
--- | `publish`: { emitter, event, bytes, true, true }     | is_heard, the encoded error of a subscriber, true    |
--- | `notify`: { emitter, event, bytes, false }           | is_heard, nil, arrival                               |
--- | a batch: { emitter, false, false, false, events }    | how many were heard, the refusals by number, arrival |
+-- | `publish`: { emitter, event, bytes, true, true, … }  | is_heard, the encoded error of a subscriber, true    |
+-- | `notify`: { emitter, event, bytes, false, false, … } | is_heard, nil, arrival                               |
+-- | a batch: { emitter, false, false, false, events, … } | how many were heard, the refusals by number, arrival |
 --
 -- A `publish` has a sixth field `true` if a subscriber makes it. A reply to `notify` has a fourth value `true` if a call waits for its
 -- turn. The sender may then publish the event MARKER, which no subscriber gets, to learn when its earlier events have been handled.
 -- A node of 0.9.0 ignores both additions, and so gets no marker.
 --
--- A `publish` of the event RESYNC asks the node to fire `resync`: see holt.emitter.missed. A node of 0.9.0 answers that it has no
--- subscriber for it.
+-- A `publish` of the event RESYNC asks the node to fire `resync`: see holt.emitter.missed. Its seventh field is false, and its
+-- eighth has, by publisher, the lowest stamp that may still be handled. A node of 0.9.0 answers that it has no subscriber for it.
 --
 -- The seventh field of a request with events names its publisher. The eighth is its *stamp*, which rises with each request of that
 -- publisher. A node refuses a request that a later one has overtaken (holt.emitter.missed). A node of 0.9.0 has no stamps.
@@ -47,8 +47,8 @@ M.REPLY_TIME = 1 -- A client's call of its member lasts this many seconds longer
 ---@field on_reply? fun(to: holt.Receiver, heard: any, err: any, is_held?: boolean) Of a `publish`, or for a client. It must not wait.
 
 ---@class holt.SharedEmitter
----@field _publisher string The boot of this node. In a sender that stands for a client, it is the result of `client_publisher`.
----@field _stamp? integer In a sender that stands for a client: the stamp that the client has made.
+---@field _publisher string The boot of this node. In a holt.ClientSender, it is the result of `client_publisher`.
+---@field _stamp? integer In a holt.ClientSender: the stamp that the client has made.
 
 ---A member makes this from what it knows of its client, so that no client can raise the stamps of another publisher.
 ---@type fun(name: string, boot: string): string

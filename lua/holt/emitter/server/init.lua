@@ -40,7 +40,7 @@ end
 ---@param name string
 ---@param agreement string
 ---@param events string[]
----@param stamp integer Of their batch.
+---@param stamp? integer The stamp of their batch, once no earlier batch of the client is on its way.
 ---@param own_id? integer
 ---@param only? integer[] Only the nodes with these ids are in doubt.
 ---@return table<string, string[]> names The other subscribed nodes, by event.
@@ -58,7 +58,7 @@ function M.later.doubt(asker, name, agreement, events, stamp, own_id, only)
       if receiver.id ~= own_id and (not is_meant or is_meant[receiver.id]) then
         table.insert(names[event], receiver.name)
         if may_send then
-          missed.note(view, receiver.send_queue, math.tointeger(stamp))
+          missed.note(view, receiver.send_queue, stamp and math.tointeger(stamp))
         end
       end
     end
