@@ -1,4 +1,4 @@
--- Generated values cross each codec and connector, and come back. The table in docs/use/codecs.md names each change and each refusal.
+-- Generated values cross each codec and connector, and come back. docs/use/codecs.md names each change and each refusal.
 -- Tags: schemas http redis postgres mqtt nats
 local holt = require("holt")
 local lists = require("holt.util.lists")
@@ -221,7 +221,7 @@ local level
 setup(function() level = require("holt.core").log_level("error") end) -- Each refusal would be logged.
 teardown(function() require("holt.core").log_level(level) end)
 
-it("has each of its rules in the table of the manual", function()
+it("has each of its rules in the manual", function()
   local named = {}
   for names in assert(holt.file.read("docs/use/codecs.md")):gmatch("<!%-%- rules: (.-) %-%->") do
     for name in names:gmatch("%S+") do
