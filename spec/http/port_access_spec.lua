@@ -1,4 +1,5 @@
--- Who may see what on which port: the table of docs/use/http.md. A simulation has every kind of address without opening one.
+-- Who may see what on which port. docs/use/http.md gives the rules; "the table" here is STARTS and ANSWERS below, which list each case.
+-- A simulation has every kind of address without opening one.
 -- Tags: http sample=4
 local api = require("holt.api")
 local holt = require("holt")
