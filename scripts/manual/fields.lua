@@ -19,8 +19,13 @@ local OPTIONS = [[
 ---@meta holt.job_fields
 -- %s
 
----The options from `visibility` on are stored with the queue. A handle uses the stored value of each option that it does not name, and
----always the stored `rate`, `concurrency`, `max_jobs`, `per_tenant` and `keep`. A `backoff` that is a number sets `min`.
+---Options of `node:queue`, which returns a *handle*. `visibility` and the options listed after it are also
+---[stored in the cluster](../use/queue-options.md#which-options-apply), so a worker can open the queue without options.
+---
+---If a handle's value differs from the stored one, the handle uses its own. The exceptions are `rate`, `concurrency`, `max_jobs`,
+---`per_tenant` and `keep`, whose stored values always apply.
+---
+---`backoff = 5` is short for `backoff = { min = 5 }`.
 ---@class holt.QueueOptions
 ---@field codec? string|table As for a map.
 ---@field initial? any[] Items that are pushed in one step if the queue has never had a job.

@@ -56,16 +56,16 @@ local VARIABLES = {
   HOLT_LOG_FORMAT = "`text`, or `json` for one object a line.",
   HOLT_COVERAGE = "Set by `holt test --coverage`: the directory in which each process counts the lines that it runs.",
   HOLT_PROGRAM = "The program `holt` that the test kit starts.",
-  HOLT_SEEDS = "The number of seeds that each `test.sim` runs, except a scenario that has only one. With fewer seeds than its own, "
-    .. "its `marks` are not checked.",
+  HOLT_SEEDS = "The number of seeds that each `test.sim` runs. A scenario with one seed ignores it. If it lowers a scenario's number of "
+    .. "seeds, `marks` are not checked.",
   HOLT_SIM_REPEAT = "With `off`, a simulation does not run its first seed twice. A seed that fails is still repeated, and so is every seed "
     .. "with `--strict`.",
   HOLT_SIM_SEED = "The same as `holt test --seed`.",
   HOLT_TEST_DATA = "Set by the test kit: a data directory that a script or a topology names is replaced by a directory with this prefix.",
   HOLT_TEST_MEMORY = "The test kit sets it to 1, unless you set it to 0: a node without `data` then keeps its state in memory.",
   HOLT_SIM_STRICT = "The value 1 is the same as `holt test --strict`.",
-  HOLT_SOCKETS = "The only directory in which nodes put their control sockets and commands look for nodes. Only its owner may be able "
-    .. "to write there. A missing directory is created.",
+  HOLT_SOCKETS = "The only directory in which nodes put their control sockets and commands look for nodes. It must be writable only by its "
+    .. "owner. A missing directory is created.",
   HOLT_TOPOLOGY = "Commands find only the nodes that were started from this topology file. They ask every node for its file.",
   HOLT_TEST_TIMEOUT = "Seconds that the test kit waits before a spec fails.",
   HOLT_LAUNCHED = false,
@@ -99,7 +99,7 @@ local VARIABLES = {
   WATCHDOG_PID = "Set by systemd: the process that must report that it is alive.",
   WATCHDOG_USEC = "Set by systemd: the microseconds between its reports.",
   TZDIR = "The time zone database, for schedules. Default `/usr/share/zoneinfo`.",
-  XDG_RUNTIME_DIR = "Control sockets are in its directory `holt` if it belongs to the user, otherwise in `$TMPDIR/holt-UID`.",
+  XDG_RUNTIME_DIR = "If the user owns this directory, control sockets are in its subdirectory `holt`; otherwise in `$TMPDIR/holt-UID`.",
 }
 
 ---Where a page of `M.all` lies.

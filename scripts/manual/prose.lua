@@ -2,8 +2,8 @@
 return {
   settings = [[
 A flag of [`holt run`](command-line.md#holt-run) overrides an environment variable, which overrides a topology file, which overrides the
-script. Only the first node of a process is overridden. `node:settings()` shows where each value came from. An unknown option raises an
-error.
+script. If a process creates several nodes, only the first is overridden. `node:settings()` shows where each value came from. An unknown
+option raises an error.
 
 ## Options of holt.node
 
@@ -60,8 +60,8 @@ a warning once a minute for each route with 5xx, and at the level `debug` with 4
 Manual: [The API for other languages](../use/api.md). A node's `/v1/openapi.json`
 describes each field, and lists the permissions of each operation in `x-rights`.
 
-The name behind a route is its `operationId`. Except for streams, that is also an `op` of the [control socket](control-socket.md), with all
-fields in the request: `{"op": "map_get", "name": "conf", "key": "mode"}`.
+The name in parentheses is the route's `operationId`. Except for streams, that name is also an `op` of the
+[control socket](control-socket.md), with all fields in the request: `{"op": "map_get", "name": "conf", "key": "mode"}`.
 
 A field with `?` is optional. The fields of objects that occur in several places are listed under [Types](#types).]],
 
@@ -75,9 +75,9 @@ The field `operation` of an [audit line](../run/audit.md) has one of these names
 
   control = [[
 A running node answers the commands of `holt`, and other programs, at a Unix socket. The socket is in `$XDG_RUNTIME_DIR/holt` or
-`/tmp/holt-UID`, which only the node's user and root can enter. Commands search both, and then the directories of the user's nodes
-that have another `XDG_RUNTIME_DIR` or `TMPDIR`. `--control PATH` names another path, where no
-other user may be able to replace the socket. A removed socket is created again within two seconds.
+`/tmp/holt-UID`, which only the node's user and root can enter. Commands search both directories, and also find the user's nodes that run
+with another `XDG_RUNTIME_DIR` or `TMPDIR`. `--control PATH` sets another path, which must be one where no other user can replace the
+socket. A removed socket is created again within two seconds.
 
 Each request and each answer is a JSON object on one line:
 
@@ -89,14 +89,14 @@ repeat the `id` of their request.
 
 ## Requests
 
-These are the values of `op`, with their further fields. The operations of [the API](../use/api.md) are values of `op`, too.]],
+These are the values of `op`, with their further fields. The operations of [the API](../use/api.md) are values of `op`, too. The field `own`
+selects the socket's own node instead of the newest node of the process.]],
 
   objects = [[
 ## Shared objects
 
-With the op `object`, the field `method` names one of these methods. All take `timeout`. Reads take `is_local`, with which the node does
-not ask the other members.
-`job` is the id or the number of a job; `id64` is its id in base64. Keys, values and bodies also have an
+With the op `object`, the field `method` names one of these methods. All take `timeout`. With `is_local`, a read does not ask the other
+members. `job` is the id or the number of a job; `id64` is its id in base64. Keys, values and bodies also have an
 [exact form](../use/api.md#exact-values).
 ]],
 

@@ -82,8 +82,8 @@ local function reload_audited(context, peer, chunk)
   return result
 end
 
----Run Lua code, an expression or statements. Gives a list of what it returns. It sees the script's globals, `node` and `holt`.
----With `exact`, results that the list would change come as `{ exact = text }`, which the test kit reads.
+---Run Lua code, an expression or statements. Gives a list of its results. The code sees the script's globals, `node` and `holt`.
+---With `exact`, results that JSON would change come as `{ exact = text }`, which the test kit reads.
 ---A member first waits until it has all acknowledged writes, unless the request has `at_once`.
 ---@param request { code: string, exact?: boolean, at_once?: boolean }
 function operations.eval(context, request, peer)
@@ -111,8 +111,8 @@ function operations.eval(context, request, peer)
   return prompt.call(chunk)
 end
 
----Everything about the node, as `holt status --json` shows it, the `pid` of its process, and whether its script has `started`.
----`start_finished` is true only once the top level has returned or has called `holt.started()`.
+---What `holt status --json` shows, including the process's `pid`. `start_finished` is true once the script's top level has returned or has
+---called `holt.started()`. `started` is true then too, or once `start_timeout` has passed.
 function operations.status(context)
   local node = context.nodes[#context.nodes]
   local status = node and node:status() or {}
@@ -148,10 +148,10 @@ local function may_be_heard(node, subject)
   return rawget(node, "emit") ~= nil or node.backend.may_be_heard(node, tostring(subject))
 end
 
----Emit an event. With `own` from the node that the socket belongs to, and `no_peer` if it has no peer.
----It then fails with `denied` if the node's certificate forbids the subject, or gives `is_denied` if the event can arrive in another way.
----`packed` has the arguments exactly, as MessagePack in base64, and wins over `args`.
----With `check_listeners` it gives `is_unheard`: whether the node knows that the event has no listener.
+---Emit an event. `packed` overrides `args` with the exact arguments, as MessagePack in base64. With `own`, the request fails with `no_peer`
+---if the node has no peer, and with `denied` if the node's certificate stops the event. With `check_listeners`, the answer has `is_unheard`
+---(the node knows that the event has no listener) and, with `own`, `is_denied` (the certificate forbids the subject, but the event can
+---arrive in another way).
 ---@param request { subject: string, args?: any[], packed?: string, own?: boolean, check_listeners?: boolean }
 function operations.emit(context, request, peer)
   local node = node_of(context, request, peer)
@@ -180,13 +180,13 @@ function operations.emit(context, request, peer)
   return true
 end
 
----Ask who serves a subject. Gives a list of what the handler returns.
+---Call the node that serves a subject. Gives a list of what the handler returns.
 ---@param request { subject: string, value?: any, timeout?: number, own?: boolean }
 function operations.call(context, request, peer)
   return require("holt.api").perform(node_of(context, request, peer), "call_send", request).values
 end
 
----The steps of an event at all nodes that keep them, or the latest events of this node. Gives `steps`, and the nodes that are `missing`.
+---Trace `event` as `holt why` does, or without it list this node's latest events. Gives `steps`, and the nodes that are `missing`.
 ---@param request { event?: string, timeout?: number, own?: boolean }
 function operations.why(context, request, peer)
   return require("holt.monitor.inspect").why(node_of(context, request, peer), request.event, (request.timeout or 5) / 2)
@@ -198,8 +198,8 @@ function operations.session(_, request, peer)
   return require("holt.control.session").answer(peer, request)
 end
 
----Read and write shared objects, and change the members of the cluster. With `needs_caller`, a `pop` takes nothing once the caller has
----closed its side of the connection, and a change of the cluster that has not begun is withdrawn.
+---Read and write shared objects, and change the members of the cluster. With `needs_caller`, closing your side of the connection withdraws
+---a waiting `pop`, or a change of the cluster that has not begun.
 ---@param request { method: string, name?: string, timeout?: number, needs_caller?: boolean }
 function operations.object(context, request, peer)
   local api = require("holt.api")
@@ -225,9 +225,9 @@ function operations.stop(context, _, peer)
   return true
 end
 
----How `holt up` stops nodes together. After the step "prepare", a stop pauses after its "work" and after its "hooks", until the next
----step is asked for or `timeout` seconds have passed. The answer comes when the step is finished; for "exit" it comes at once.
----It is true, except that "prepare" answers "stopping" if the stop has begun.
+---Lets `holt up` stop several nodes in step. Send "prepare" first. The node's shutdown then pauses after the steps "work" and "hooks",
+---until you request the next step or `timeout` seconds pass. The answer is true, and comes when the step has finished, or at once for
+---"exit". "prepare" answers "stopping" if the shutdown has already begun.
 ---@param request { step: "prepare"|"work"|"hooks"|"exit", timeout: number }
 function operations.stop_step(_, request)
   if not lockstep.STEPS[request.step] or type(request.timeout) ~= "number" then

@@ -238,7 +238,7 @@ local function done(self, code, chunk_name, ok, ...)
   return item
 end
 
----Begin to run Lua code. What it prints, and at its end what it returns, are items for `next`.
+---Begin to run Lua code. Fetch its output, and finally its results, with `next`.
 ---@param request { code: string, chunk?: string, form?: table }
 function Session:run(request)
   local code, chunk_name = request.code, request.chunk or "prompt"
@@ -306,8 +306,8 @@ function Session:complete(request)
   return require("holt.control.complete").words(self.environment, self.kept, self.peer.node, tostring(request.line or ""))
 end
 
----Watch events of a pattern, or changes of a shared object: they are items for `next`. It waits up to `flush` seconds until other nodes
----know the pattern.
+---Watch events of a pattern, or changes of a shared object. Fetch them with `next`. The request waits up to `flush` seconds until other
+---nodes know the pattern.
 ---@param request { name: string, only?: "events"|"object", form?: table, flush?: number }
 function Session:watch(request)
   self.form = request.form or {}

@@ -24,7 +24,7 @@ M.OPTIONS = {
   { "seconds", name = "ttl", methods = { "set", "insert", "update", "update_if", "t:set", "t:insert" }, is_direct = true,
     is_plain = true, help = "Seconds until the entry expires; 0: never." },
   { "table", name = "lease", methods = { "set", "insert", "update", "update_if", "t:set", "t:insert" }, annotation = "holt.Lock|holt.Node",
-    help = "Instead of `ttl`: the entry expires when this hold of a lock ends, or with this node." },
+    help = "Instead of `ttl`: expire the entry when this lock is released or lost, or when this node ends." },
   { "boolean", name = "keep_ttl", methods = { "update", "update_if", "t:set" }, is_plain = true,
     help = "An existing entry keeps its expiry or lease. `ttl` and `lease` apply only to a new entry." },
   { "boolean", name = "with_revision", methods = { "set", "insert", "remove" }, is_direct = true,

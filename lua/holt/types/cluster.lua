@@ -20,8 +20,8 @@ local Node = {}
 ---@field can_lead? boolean Default true.
 ---With `members = 1` and an empty data directory: [bootstrap](../run/members.md#bootstrap-or-join) even if no node answers at a seed.
 ---@field begin_alone? boolean Default false.
----`false`: a learner, which receives everything and has no vote. It applies when the node joins, so to demote a voter, also remove it from
----the cluster. `true` also gives a vote to a [one-off script](../run/members.md#one-off-scripts).
+---`false`: a learner, which receives everything and has no vote. The option is read only when the node joins, so to demote a voter, also
+---remove it from the cluster. `true` also gives a vote to a [one-off script](../run/members.md#one-off-scripts).
 ---@field voter? boolean Default true, except for a one-off script.
 ---@field priority? integer 0 to 10: members with the highest number stand for election first. Default 0.
 ---Entries after which a snapshot replaces the log. If it is unset, a member with a data directory also waits until its log is as large as
@@ -39,9 +39,8 @@ local Node = {}
 ---A client is [idle](../use/clients.md#idle-clients) also while it listens, serves or waits for jobs. That saves traffic, but its failover
 ---takes up to 18 s. Members ignore this option.
 ---@field slow_heartbeat? boolean Default false.
----A client keeps the entries of its [offline maps](../use/offline-maps.md#protect-the-copy-from-an-empty-cluster) when it connects to a
----cluster that is neither the one they came from, nor restored from that one. By default it is on for copies from members with data
----directories. Members ignore this option.
+---A client keeps the entries of its [offline maps](../use/offline-maps.md#protect-the-copy-from-an-empty-cluster) when it connects to an
+---unrelated cluster. By default it is on for copies from members with data directories. Members ignore this option.
 ---@field protect_offline_maps? boolean
 ---@field client_timeout? number Seconds without a link to a member after which a client's session ends. Default 30.
 
@@ -205,8 +204,8 @@ function Node:queues(options) end
 ---@field linearizable? boolean False: do not ask the other members whether the object is new. Default true.
 ---@field timeout? number
 
----Open an object of any kind and codec. Returns a handle, and whether it is new rather than the script's existing one. Close a new handle
----after use.
+---Open an object of any kind and codec. Returns a handle, and true if the handle is new rather than one that is already open. Close a new
+---handle after use.
 ---@param name string
 ---@param options? holt.ObjectOptions
 ---@return any handle
@@ -835,12 +834,13 @@ function SharedEmitter:update_meta(event, meta, expected) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function SharedEmitter:has_subscribers(event, options) end
 
----Send an event to all nodes that listen, and wait until their handlers have returned.
+---Send an event to all nodes that listen, and wait until their handlers have returned. Check [all four
+---results](../use/emitters.md#handle-failures).
 ---@param event string
 ---@param ... any
 ---@return string[]|nil handled The names of the nodes that handled it.
 ---@return string[]|holt.Error silent The nodes that did not answer; or the error: too_large, codec, no_quorum, closed, invalid.
----@return table<string, holt.Error>? why The errors of those silent nodes by name, each with `may_have_run`.
+---@return table<string, holt.Error>? why The errors of the nodes that did not answer, by name, each with `may_have_run`.
 ---@return table<string, any>? errors The errors that listeners raised or returned, by node, or nil.
 function SharedEmitter:publish(event, ...) end
 

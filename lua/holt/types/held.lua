@@ -145,8 +145,8 @@ function Workers:pause(seconds) end
 ---@class holt.LockOptions
 ---@field wait? number Seconds to wait for the lock. Default 0.
 ---@field ttl? number Seconds until the lock is free if this node dies. Default 10.
----By default, losing the lock cancels the task that took it, and an error in that task releases the lock. `false` turns both off. `true`
----cancels without a log line, and also when the node closes.
+---By default, losing the lock cancels the task that took it, and an error in that task releases the lock. `false` turns both off. With
+---`true`, the cancel is not logged, and also happens when the node closes.
 ---@field cancel? boolean
 ---@field try? boolean If the lock is not acquired, return `nil, err`. By default the error is raised.
 ---@field timeout? number Seconds.

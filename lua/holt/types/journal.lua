@@ -10,9 +10,10 @@
 ---@field authors? string[] Accept only entries of this node and these: node names (with TLS keys), or `log.id`s. Default: all.
 ---@field timeout? number Seconds that this call waits for a compaction, a stalled disk, or another program's lock.
 ---@field fetch? boolean `false`: send entries to other replicas, and receive none. Default true.
----Drop the oldest entries beyond this age in seconds, count or size. With `confirmed_by`, drop only entries that these nodes have.
----`confirmed_by` alone also waits for this node's cursors and groups. `confirmed_by = { majority = true }` stands for a majority of the
----cluster's voters.
+---When to [delete old entries](../use/journal-storage.md). `time` (seconds), `entries` and `bytes` are limits: the oldest entries beyond a
+---limit are deleted, even if unread. `confirmed_by` names the nodes that must store an entry before it is deleted; `{ majority = true }`
+---means a majority of the cluster's voters. With `confirmed_by` and no limit, a confirmed entry is deleted once this node's cursors and
+---groups have passed it.
 ---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[]|{ majority: boolean } }
 ---The largest entry that this node emits, including up to 5 KiB of metadata. At most 4 MiB.
 ---@field max_entry_bytes? integer Default 1 MiB.
@@ -274,7 +275,7 @@ function Reader:close() end
 ---@field author string Identifies one start of a node.
 ---@field sequence integer Counts the entries of the author, including its opening entry and keys.
 ---@field holder string The id of the author's data directory (`log.id`).
----@field node string Name of the author's node. It ends in `?` if the name is not `proven`, and is known from another data directory.
+---@field node string Name of the author's node. It ends in `?` if the name is not `proven` and another data directory has used it too.
 ---@field proven boolean A certificate of the cluster's authority vouches for `node`.
 ---@field time number Seconds since 1970, by the author's clock.
 ---@field position integer Position in this replica's journal; other replicas have another order.

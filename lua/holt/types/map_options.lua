@@ -3,7 +3,7 @@
 
 ---@class holt.MapWriteOptions: holt.WriteOptions
 ---@field ttl? number Seconds until the entry expires; 0: never.
----@field lease? holt.Lock|holt.Node Instead of `ttl`: the entry expires when this hold of a lock ends, or with this node.
+---@field lease? holt.Lock|holt.Node Instead of `ttl`: expire the entry when this lock is released or lost, or when this node ends.
 
 ---@class holt.MapUpdateOptions: holt.MapWriteOptions
 ---@field keep_ttl? boolean An existing entry keeps its expiry or lease. `ttl` and `lease` apply only to a new entry.

@@ -53,12 +53,14 @@ function net.connect(address, options) end
 ---@field max_bytes? integer The most that one read returns. Default 1 MiB.
 
 ---Listen, and run the handler in a task for each connection. The connection closes when the handler returns. Without a handler, call
----`accept`. A raised error is reported, unless it comes from the handler's own connection.
+---`accept`. An error that the handler raises is reported, except an error of its own connection.
 ---
---- - At a stop the port closes, and handlers have `drain_timeout` to end. Writes still work. A read gives `closed`: at once if the handler
----   has answered all that it has read, and otherwise after half a second of silence.
---- - At a reload the new script takes the port if it listens on the same address. Open connections stay with their old handler. The old
----   script closes its own sockets once these handlers wait in a read.
+---At a shutdown, the port closes, and each handler has `drain_timeout` to return. Writes still work, but reads fail with `closed`. A read
+---fails at once if the handler has answered everything that it has read, and otherwise after half a second without input.
+---
+---At a reload, the new script takes over the port if it listens on the same address. Open connections keep their old handlers. Once all
+---those handlers wait in a read, holt closes the sockets that the old script opened itself. A handler that uses such a socket should
+---therefore return when `connection:is_draining()` is true.
 ---@param address string "host:port" or "unix:PATH"; ":port" is 127.0.0.1, and the port 0 is a free one.
 ---@param options? holt.ListenOptions|fun(connection: holt.Connection) May be left out.
 ---@param handler? fun(connection: holt.Connection)
@@ -165,7 +167,7 @@ function Connection:tls() end
 ---@return string
 function Connection:peer() end
 
----Whether a stop, a reload or `server:close()` has ended the server of this handler.
+---Whether a shutdown, a reload or `server:close()` has ended this connection's server.
 ---@return boolean
 function Connection:is_draining() end
 

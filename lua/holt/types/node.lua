@@ -5,8 +5,8 @@
 ---What `holt.node` takes. A flag of `holt run` wins over an environment variable, that over a topology file, and that over the script.
 ---Times are seconds.
 ---@class holt.NodeOptions
----The name that others know the node by. Default: a random one, or with `keys` the certificate's first name. With `keys`, "#" makes a
----random instance of that name.
+---The name that others know the node by. Default: a random one, or with `keys` the certificate's first name. With `keys`, "#" appends a
+---random suffix to that name, as in `worker#1`.
 ---@field name? string
 ---@field listen? string|string[] Accept links at these addresses: "127.0.0.1:7001", ":7001", "[::1]:7001"; port 0 takes a free one.
 ---@field connect? string|string[] Link to the nodes at these addresses, and again after each loss.
@@ -27,12 +27,13 @@
 ---@field ack_interval? number Acknowledge received events at least this often. Default 1.
 ---@field buffer_timeout? number Drop events that a peer has not acknowledged for this long. Default 900.
 ---@field buffer_max? integer Keep only so many events for a peer that is away. Without it, `buffer_bytes` is the only bound.
----@field buffer_bytes? integer Memory of the events kept for such a peer; each takes 128 bytes more than its size. Default 16 MiB.
----@field overflow? "drop_oldest"|"wait"|"error" What `emit` does if that buffer is full. Default "drop_oldest".
----How the events of this node cross a graph with loops: by one way to each listener, or by every way, so that a dead link delays nothing.
+---@field buffer_bytes? integer Memory for the events of a peer that is away; each takes 128 bytes more than its size. Default 16 MiB.
+---@field overflow? "drop_oldest"|"wait"|"error" What `emit` does if a peer's buffer is full. Default "drop_oldest".
+---How the events of this node cross a graph with loops: by one path to each listener (tree), or by every path (flood), so that a dead link
+---delays nothing.
 ---@field routing? "tree"|"flood" Default "tree".
 ---@field max_peers? integer Links that are up, without clients. Default 1000.
----Absent peers that connected to this node, for which events are kept.
+---Absent peers for which events are kept. Only peers that connected to this node count.
 ---@field max_away? integer Default 1000.
 ---Clients that are linked to this member.
 ---@field max_clients? integer Default 10000.
@@ -41,8 +42,8 @@
 ---@field max_requests? integer Default 100000.
 ---@field max_subscriptions? integer Handlers of events, and listeners and watches of shared objects. Default 100000.
 ---@field max_services? integer Subjects that the node serves. Default 4096.
----Running tasks and timers of the process; separately, running handlers of events. Of several nodes in a process the smallest value
----counts.
+---Running tasks and timers of the process. The same limit applies separately to running event handlers. Of several nodes in a process the
+---smallest value counts.
 ---@field max_tasks? integer Default 250000.
 ---Shared objects of the cluster, with held locks. Give all members the same value.
 ---@field max_objects? integer Default 1000000.
@@ -54,15 +55,15 @@
 ---@field max_handshakes_per_host? integer Unfinished handshakes from one address or IPv6 /64; at a member 1000 unless set. Default 500.
 ---@field handshake_rate? integer New connections in a second; at a member 4000 unless set. Default 1000.
 ---@field handshake_rate_per_host? integer New connections in a second from one address; at a member 2000 unless set. Default 500.
----@field flood_rate? integer Frames a second that are read from a peer if they carry nothing or ignore flow control. Default 2000.
+---@field flood_rate? integer The most frames a second to read from a peer whose frames carry nothing or ignore flow control. Default 2000.
 ---@field handshake_timeout? number The time that a connecting node has for the handshake; at most `timeout`. Default 10.
 ---Bytes that all links hold together. At least four times `frame_max`, and by default at least four times `buffer_bytes`.
 ---@field max_link_memory? integer Default 256 MiB.
 ---@field frame_max? integer Bytes of the largest event, request or reply that is accepted. Default 8 MiB.
 ---@field backoff_min? number First wait before reconnecting to an address; it doubles each time. Default 0.1.
----@field backoff_max? number Longest such wait; up to 20 times as long while keys stay refused. Default 30.
----How long after `holt.node` the script counts as started at the latest. Until it has started, the events that other nodes kept for this
----one wait for their handlers.
+---@field backoff_max? number Longest wait before reconnecting; 20 times this at most while TLS keys are refused. Default 30.
+---The longest time from `holt.node` until the script [counts as started](../use/events.md#while-a-script-starts). Until then, events wait
+---for their handlers.
 ---@field start_timeout? number Default 10.
 ---How long a stop or `node:close` waits for work in progress, for acknowledgements, and for peers that are connecting or briefly away.
 ---@field drain_timeout? number Each later step of the stop still gets a second: docs/run/reload.md. Default 5.
@@ -81,20 +82,20 @@
 ---@field client? boolean Be a client, whatever `cluster` says; its options for members are dropped. It is meant for `--client`.
 ---@field join_only? boolean Never bootstrap a cluster, whatever `cluster.members` says. It is meant for `--join-only`.
 ---@field begin_alone? boolean It overrides `cluster.begin_alone`, and is meant for `--begin-alone`.
----Keep the cluster at its version, and the data directory in its format, so that the previous release can take over again. The hold lasts
----until `node:lift_hold`. It has no effect in this release, which adds no version and serves no earlier one. See docs/run/upgrade.md.
+---Pin the cluster's version and the data directory's format until `node:lift_hold`, so that you can return to the previous release. It has
+---no effect in this release, which adds no version and serves no earlier one. See docs/run/upgrade.md.
 ---@field hold_version? boolean
----@field cluster_name? string Replaces the name in `cluster`. A client with neither takes the cluster that it meets.
----@field http? string Serve the dashboard, /metrics, /health, /live, /ready and /status at this address. Includes `trace`.
----@field http_keys? string Serve HTTPS at that port with [these keys](../run/operations.md#from-other-machines) instead of `keys`.
----@field http_reuse_port? boolean Share that port with other nodes of this machine that set it too.
----@field http_links? boolean Take [links through HTTPS](../use/transports.md#through-https) at `/holt` of that port. It needs `keys`.
----@field trusted_proxies? string|string[] Addresses or networks, besides this machine, whose `X-Forwarded-For` counts for such links.
+---@field cluster_name? string Replaces the name in `cluster`. A client without a cluster name uses the first cluster it reaches.
+---@field http? string Serve the dashboard, /metrics, /health, /live, /ready and /status at this address. Implies `trace`.
+---@field http_keys? string Serve HTTPS at the `http` port with [these keys](../run/operations.md#from-other-machines) instead of `keys`.
+---@field http_reuse_port? boolean Share the `http` port with other nodes of this machine that set it too.
+---@field http_links? boolean Take [links through HTTPS](../use/transports.md#through-https) at `/holt` of the `http` port. It needs `keys`.
+---@field trusted_proxies? string|string[] Addresses or networks, besides this machine, whose `X-Forwarded-For` counts for `http_links`.
 ---The HTTP proxy for links to `wss://` and `ws://`; "" for none. Default: what `https_proxy`, `http_proxy` and `no_proxy` say.
 ---@field proxy? string
 ---@field https_authority? string PEM file with the authorities to trust for the server of `wss://`. Default: those of the system.
 ---@field api? boolean Serve the API for other languages at the address `http`, under /v1.
----@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
+---@field api_tokens? string The file with the bearer tokens of the API. Implies `api`.
 ---@field dashboard_actions? boolean Let [the dashboard](../run/dashboard.md#actions) steer runs and jobs. Needs `api_tokens`.
 ---@field trace? boolean Keep the latest 32,768 steps of events (4 MB), for `holt why`.
 ---The [data directory](../use/objects.md#where-the-state-is-kept), for the cluster's state, journals and offline maps. `false` keeps them
@@ -135,8 +136,8 @@ function Node:resumed(options) end
 ---handler or a linked peer is busy. See docs/use/events.md#backpressure: If one (`err.node`) takes nothing for 30 s, the error is
 ---`stalled`, and the others got the event. For a client, a frozen peer and an own handler, that time is one second.
 ---
----If there is no peer, linked or absent, and no own handler gets the event, it is discarded and counted in `stats().no_peer`. A node that
----listens or connects also reports `dropped`, and warns at most once a minute.
+---If the node has no peer, not even a disconnected one, and no handler with `own` gets the event, the event is discarded and counted in
+---`stats().no_peer`. A node that listens or connects then also reports `dropped`, and warns at most once a minute.
 ---@param subject string Words joined by dots: "order.new".
 ---@param ... any What the handlers get; nil is kept.
 ---@return true|nil ok
@@ -146,9 +147,9 @@ function Node:emit(subject, ...) end
 ---Run `f(...)` for each event of another node whose subject the pattern covers. Events of one origin are handled one at a time, in order,
 ---unless `concurrency` (default 1) allows more.
 ---
----Handlers with the same `group` share the events: one node handles each, and each node gets its share in order. The emitting node gets no
----share, except of the events that its bridge imports. A group divides the work but not the traffic: each node, except a client, receives
----all events, and decodes only its share.
+---Handlers with the same `group` form a [queue group](../use/events.md#queue-groups): only one node handles each event. The emitting node
+---is never chosen, except for events that its bridge imports. A group saves no traffic: each node, except a client, receives all events,
+---and decodes only its share.
 ---
 ---With `own = true` the handler also gets the events that this node emits: later, in order, and as copies. `own` excludes `group`.
 ---@param pattern string A subject; `*` is any one word, `>` at the end one or more: `order.*`, `sensor.>`.
@@ -476,9 +477,9 @@ function Emitter:miss(missed) end
 ---@field resumed? string At a node that has subscribed to events: `"yes"`, or the reason that `node:resumed` gives.
 ---@field listen string[] The addresses at which it listens.
 ---@field advertise string[] The addresses that it advertises.
----Its links, each with the fields of [`peer:status()`](#peerstatus). A member's clients are not among them. A link that is down can have
----a `problem`, and has `removed` if its node has left the cluster. A peer that has returned from another IP address than the dialled one
----has `place`, the remote end of its connection.
+---Its links, each with the fields of [`peer:status()`](#peerstatus). A member's clients are not among them. Three more fields can appear.
+---`problem` says why a link is down. `removed` is true if the link is down and the peer has left the cluster. `place` is the connection's
+---remote address, if the peer has come back from another IP address than this node connected to.
 ---@field peers table[]
 ---@field slow { name: string, lag: number }[] The receivers that hold up its events, and by how many seconds.
 ---@field groups { name: string, patterns: string[] }[] The queue groups of its handlers.
@@ -501,8 +502,9 @@ function Emitter:miss(missed) end
 ---At a member, while [a journal's group](../use/journal-signals.md) holds a workflow's timeouts, or has delayed one by a minute:
 ---`workflow`, `journal`, `group`, `is_restored` and `delay`.
 ---@field held_timeouts? table[]
----With `map:own`: each `map`, and the number of `keys` that this node owns. While some of them fail, `failing` counts those, and
----`failing_keys` has the first ten, each with `key` as text, `error`, and `is_string` if the key is a string.
+---One item for each `map:own` of this node. `map` is the map's name, and `keys` the number of keys that this node owns. If owners are
+---failing, `failing` counts their keys, and `failing_keys` lists the first ten as `{ key, error, is_string }`. `key` is always text, so
+---`is_string` tells `"42"` from `42`.
 ---@field owners? table[]
 ---While spans are exported: `endpoint`, `exported`, `queued`, `dropped`, `dropped_by` (by reason) and the latest `problem`.
 ---@field tracing? table

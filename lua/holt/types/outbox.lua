@@ -10,7 +10,8 @@ local Node = {}
 ---@field keep? number Seconds for which a relayed row stays in the table. Default 604800, which is 7 days.
 ---@field poll? number Seconds between reads of the table without a notification. Default 0.5.
 ---@field ttl? number Seconds of the lease of the relay. After a crash, another node takes over when it has expired. Default 5.
----Workflows that get signals from this outbox. At a timeout and after a restore, they wait for the relay.
+---Workflows that get signals from this outbox. They [wait for the relay](../use/outbox.md#the-workflows-that-an-outbox-feeds) before a wait
+---times out, and after a restore.
 ---@field feeds? string[] Default: none.
 ---@field batch? integer The most rows in one entry of the log. Default 1,000.
 

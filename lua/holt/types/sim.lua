@@ -3,6 +3,21 @@
 -- Nodes on a virtual clock, network and disk. See docs/use/simulation.md.
 
 ---Options of `test.sim`, `test.sim.run` and `test.real`.
+---
+---In `faults`, these names stand for groups:
+---
+--- - "outside": slow, unreachable, lost_request and lost_answer, which hit the fakes of `s:stand_in`.
+--- - "network": cut, delay, drop, and the group "outside".
+--- - "deploy": stop, reload and bad_reload.
+--- - "all": these three groups, crash, pause and skew. It leaves out throttle.
+---
+---In `changes`, the groups are:
+---
+--- - "members": add, remove and replace.
+--- - "disk": slow_disk and hung_disk.
+--- - "all": both groups, deploy, rollback, away and clock. It leaves out stranger and one_off.
+---
+---The options are:
 ---@class holt.SimOptions
 ---@field script? string Path of the Lua file that the nodes run.
 ---@field nodes? integer|table A count up to 100 (n1, n2, …) or names, all linked; or nodes as in a topology file. Default 3.
@@ -15,13 +30,11 @@
 ---@field listen? boolean false: the script alone names and links its nodes.
 ---@field seeds? integer Number of runs. Default 20; with `seed`, 1.
 ---@field seed? integer The first seed. Default 1.
----A fault, a group, or a list: `{ "cut", "deploy", every = 5 }`. `every` defaults to 2 seconds between faults, on average. The groups are
----"outside" (slow, unreachable, lost_request, lost_answer, all at fakes), "network" (cut, delay, drop, "outside"), "deploy" (stop, reload,
----bad_reload), and "all", which adds crash, pause and skew, but not throttle.
+---The [faults](../use/simulation.md#fault-injection) to inject at random: one name, or a list such as `{ "cut", "deploy", every = 5 }`.
+---`every` defaults to 2, and is the average number of seconds between faults.
 ---@field faults? string|table Default "none".
----A change, a group, or a list: `{ "members", "clock", every = 5 }`. `every` defaults to 2, and scales the time between changes. The groups
----are "members" (add, remove, replace), "disk" (slow_disk, hung_disk), and "all", which adds deploy, rollback, away and clock, but not
----stranger or one_off.
+---The [operational changes](../use/simulation.md#deploys-and-operational-changes) to make at random, written like `faults`. `every`
+---defaults to 2, and the time between changes is proportional to it.
 ---@field changes? string|table Default "none".
 ---Path of the script that the change "deploy" installs. If the nodes run several scripts, a table from old paths to new paths.
 ---@field next_script? string|table<string, string> Without it, each node gets its own script again.

@@ -89,8 +89,8 @@ function Txn:push(queue, ...) end
 ---Add a job to a queue, as `queue:put` does. This transaction does not see the job. The commit fills the returned table; for a duplicate,
 ---it names the earlier job.
 ---
----In a transaction with `t:ack`, and in `w:txn` or `collect`, a job without `id` derives its id from the acknowledged job or entry, or the
----step. A repeat after a restore thus has the same `unique_key`.
+---Together with `t:ack`, or in `w:txn` or `collect`, a job without `id` is a [follow-up job](../use/jobs.md#follow-up-jobs): it gets the
+---same id and `unique_key` if a restore repeats the transaction.
 ---@param queue holt.Queue
 ---@param item any
 ---@param options? holt.PutOptions|{ entry?: holt.Entry } `entry`: in a journal's batch, the entry that causes this job.

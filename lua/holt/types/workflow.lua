@@ -105,7 +105,7 @@ function Node:workflows(options) end
 ---@field state? "open"|"running"|"waiting"|"stuck"|"failing" Only the runs in this state.
 
 ---@class holt.RetryOptions
----@field skip? string Skip this step, which the code lacks, or time out this stuck wait. A selection retries only runs that have it.
+---@field skip? string The name of a removed step to skip, or of a stuck wait to time out. A selection retries only runs with that record.
 ---@field timeout? number Seconds to wait for the cluster, for each run.
 
 ---@class holt.RetrySelection: holt.RetryOptions

@@ -89,7 +89,7 @@ return {
   event_subscribe = {
     route = "GET /v1/events/{subject}", rights = { subject = "hear" }, errors = { "limit" },
     audit = "never",
-    summary = "Follow events from now on, as server-sent events. A slow client gets a `gap` with the number that it missed.",
+    summary = "Follow events from now on, as server-sent events. A slow client gets a `gap` with the number of missed events.",
     request = schema.object({ subject = schema.text("A pattern: * is one word, > one or more at the end.", 255) }, "subject"),
     answer = schema.object({ subject = SUBJECT, origin = schema.text("The node that emitted it."),
       values = schema.list("Its arguments.", {}), gap = schema.integer("Instead of the other fields: the number of missed events.") }),

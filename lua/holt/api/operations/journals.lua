@@ -74,7 +74,7 @@ return {
   journal_skip = {
     method = "journal_skip", is_remote = true, rights = {}, errors = { "not_found" },
     audit = "always",
-    summary = "Give up the entries up to a position at which this node's handlers are failing, or which they cannot read.",
+    summary = "Up to `position`, skip the entries that this node's handlers are failing on or cannot read.",
     request = schema.object({ name = NAME, position = schema.integer("In this node's replica.", 1) }, "name", "position"),
     answer = schema.object({ count = schema.integer("The handlers and readers that were waiting.") }, "count"),
     run = function(call, request)

@@ -27,7 +27,7 @@ return {
   lock_acquire = {
     route = "POST /v1/locks/{name}/acquire", rights = { name = "lock" }, errors = { "locked" },
     audit = "never",
-    summary = "Take a lock. If it stays held, the status is 409.",
+    summary = "Take a lock. If another holder keeps it, the status is 409.",
     request = schema.object({ name = NAME, ttl = SECONDS, wait = schema.seconds("Seconds to wait in line. Default 0.", 0, 20) }, "name"),
     answer = schema.object({ lease = LEASE, fence = schema.integer("Rises with each holder: give it to every write.") }, "lease", "fence"),
     run = function(call, request)

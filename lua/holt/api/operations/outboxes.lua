@@ -32,7 +32,7 @@ return {
   outbox_release = {
     method = "outbox_release", verb = "outbox release [OUTBOX]", rights = { outbox = "write" }, errors = { "not_found" },
     audit = "always",
-    summary = "Lift the hold of the workflows that an outbox feeds, and let due waits time out, although its relay has not caught up.",
+    summary = "Release the workflows that an outbox feeds, although its relay has not caught up. Overdue waits then time out.",
     request = schema.object({ outbox = OUTBOX, forget = schema.boolean("Do not hold them again, until a row is relayed to them.") }),
     answer = schema.object({ workflows = schema.list("", schema.text("")) }, "workflows"),
     run = function(call, request)
@@ -44,7 +44,7 @@ return {
   outbox_resume = {
     method = "outbox_resume", verb = "outbox resume [OUTBOX]", rights = { outbox = "write" }, errors = { "not_found" },
     audit = "always",
-    summary = "Let a relay go on that has stopped because its database lacks rows, or has those of a former cluster.",
+    summary = "Resume a relay that stopped because its database lacks rows, or has rows that a former cluster relayed.",
     request = schema.object({ outbox = OUTBOX, again = schema.boolean("In a new cluster: relay the rows of the former one again.") }),
     answer = schema.object({
       was_stopped = schema.boolean(""),

@@ -414,7 +414,7 @@ return {
     route = "GET /v1/workflows/{name}/run", method = "workflow_run", verb = "workflow get WORKFLOW RUN", rights = READS,
     errors = { "not_found" },
     audit = "never",
-    summary = "Read one run, with its steps, its inbox, and what holds it.",
+    summary = "Read one run, with its steps, its inbox, and what it waits for.",
     request = schema.object({ name = NAME, run = RUN, stale = schema.STALE }, "name", "run"), answer = INFO, run = find_run,
   },
   workflow_result = {
