@@ -13,8 +13,8 @@ A name that ends in `_total` is a counter, one that ends in `_duration_seconds` 
 braces. A metric whose meaning begins with "Whether" is 1 or 0.]]
 
 M.ALERTS_LEAD = [[
-A node shows these alerts on its [dashboard](../run/dashboard.md), each with advice. Prometheus reports the same conditions by
-[the rules](#prometheus-rules) in brackets, some of which wait before they fire.]]
+A node shows these alerts on its [dashboard](../run/dashboard.md), each with advice. The names in parentheses are the matching
+[Prometheus rules](#prometheus-rules). Some rules wait before they fire.]]
 
 local RULES_LEAD = [[
 The rules and their expressions are in the file `share/holt/alerts.yml`, which the Debian package installs below `/usr`. In the sources it
@@ -27,52 +27,54 @@ These rules have no alert on the dashboard:
 -- The sections of the page "Metrics" in their order, each with the text below its list.
 local TOPICS = {
   { "Nodes", [[
-`holt_event_duration_seconds` adds the waits within nodes, in whole milliseconds, and the time of the handler.
+`holt_event_duration_seconds` is the sum of the event's waits inside nodes, in whole milliseconds, and the handler's time.
 [Limits](limits.md) names the values of the label `limit`.]] },
   { "Links", [[
-`holt_slow_receiver_lag_seconds`, `slow` in the status, and the sender's log name a receiver whose [window](limits.md#events)
-is full, and that is two seconds behind or stalled. A backlog that fits into the window is not reported, however old it is.]] },
+A receiver is *slow* if its [window](limits.md#events) is full, and it is two seconds behind or stalled. The metric, `slow` in the status,
+and the sender's log then name it. A backlog that fits into the window is not reported, however old it is.]] },
   { "Handlers", [[
 Up to 200 [handlers](../run/debugging.md) have series of their own; the rest are added up by kind under the name `(others)`.
-Allocated memory counts whether it is kept or not.
+Allocated memory includes what was freed again.
 The backlog is absent where [the node cannot know it](../run/debugging.md#kinds-of-handlers).
-Routes, tasks, connections, leaders and hooks may last, so they never raise the alert `hung_handler`.]] },
+Routes, tasks, connections, leaders and hooks may run indefinitely, so they never raise the alert `hung_handler`.]] },
   { "Cluster", [[
 A scrape is not atomic, so the figures of two queues may be from different moments.
 The dashboard of a follower shows the lag of members only if the leader runs with `--http` or `--trace`.]] },
   { "Clients", [[
-A member has `holt_cluster_clients`, `holt_cluster_client_sessions` and
-[`holt_cluster_duplicate_clients`](../run/fleet.md#two-devices-of-one-name). A healthy client adds no series. Each
-`holt_fleet_…` metric [names up to 50 clients](../run/fleet.md#alerts). A client has
-`holt_cluster_quorum`, and the `holt_copy_…` metrics for each [offline copy](../use/offline-maps.md#age). Its `/health` stays 200 while no
-member serves it, since a restart would not help.
+A member exports `holt_cluster_clients`, `holt_cluster_client_sessions` and
+[`holt_cluster_duplicate_clients`](../run/fleet.md#two-devices-of-one-name). Each `holt_fleet_…` metric
+[names up to 50 clients](../run/fleet.md#alerts), and has no series for a healthy client.
+
+A client exports `holt_cluster_quorum`, and the `holt_copy_…` metrics for each [offline copy](../use/offline-maps.md#age). Its `/health`
+stays 200 while no member serves it, since a restart would not help.
 
 A member's dashboard draws one circle for all its clients. A client's dashboard shows its member and the other members, but no objects.]] },
   { "Queues", [[
 Notes on these figures:
 
-- The wait of a job leaves out delays, backoffs and the wait for a key. A job that comes again through `promote` is not counted, and
-  neither is a run that a signal wakes. The run time leaves out canceled attempts.
+- The wait of a job leaves out delays, backoffs and the wait for a key. No wait is counted for a job that returns through `promote`, or for
+  a workflow run that a signal wakes. The run time leaves out canceled attempts.
 - A batch counts as one busy worker for each job. Idle workers are the tasks that wait in `work` or `reserve`.
-- Jobs are not *unattended* while a pause, a rate or a limit of their tenant holds them back, or in a queue that contains dead letters.
-  Neither are the items of a queue that was last read by `pop`, or that has seen nothing but `push`.
+- `unattended_seconds` ignores jobs that a pause, a rate or a tenant's limit holds back. It also ignores a queue that contains dead
+  letters, was last read by `pop`, or has seen nothing but `push`.
 - Counters and histograms begin at 0 when a member starts or gets a snapshot from the leader. A `clear` resets only `failures_total`.
 
-These series exist for every queue that has jobs or dead letters, and for the 1,000 most recently used others. The histograms of 200
-queues have buckets. `/status` has [the figures](queues.md#jobcounts) under `queues`, and `holt queue counts` prints them.]] },
+These series exist for every queue that has jobs or dead letters, and for the 1,000 most recently used others. At most 200 queues have
+histogram buckets. `/status` has [the figures](queues.md#jobcounts) under `queues`, and `holt queue counts` prints them.]] },
   { "Workflows", [[
 Numbered steps such as `mail-1` and `mail-2` share the label `mail-*`. After 50 different names, further names are counted as `(other)`.
 On a port with API tokens, only a token that may read the runs sees the label `step`.]] },
   { "Outboxes", "[The outbox](../use/outbox.md#monitoring) tells which nodes have these series." },
-  { "Journals", "`/status`, `holt status` and the dashboard show the same. A journal counts as unable to write from a failed commit on." },
+  { "Journals", "`/status`, `holt status` and the dashboard show the same figures. A failed commit makes a journal unwritable." },
   { "Connectors", "Clients of one kind and [name](../use/libraries.md#clients-of-databases-and-brokers) share their series." },
   { "HTTP servers", "Only a server with TLS has the metrics of certificates and key files." },
   { "Spans", "Only a process that exports traces has these series. See [dropped spans](../run/tracing.md#dropped-spans)." },
 }
 
 local STEPS_OF_EVENTS = [[
-`holt why` asks all nodes, the client that emitted the event, and up to 32 clients of each member that got the event. A client's member must
-keep steps, too. The command names the nodes that keep no steps or do not answer.]]
+[`holt why`](../run/operations.md#debug-the-delivery-of-an-event) collects an event's steps from all nodes except clients. Of the clients,
+it asks the one that emitted the event, and up to 32 of each member that got the event. A client's member must record steps, too. The
+command names the nodes that keep no steps or do not answer.]]
 
 local function words(text)
   local list = {}
@@ -154,7 +156,7 @@ function M.alert_lines()
       table.insert(others, ("- `%s`: %s."):format(rule.name, summary))
     end
   end
-  return lists.joined(named, { "", "These alerts are named by the [code of their error](errors.md):", "" }, by_code,
+  return lists.joined(named, { "", "These alerts use the [error's code](errors.md) as their name:", "" }, by_code,
     { "", "## Prometheus rules", "", RULES_LEAD:format(M.RULES_FILE) }, others)
 end
 

@@ -119,7 +119,7 @@ return {
   name = "backup",
   usage = "holt backup [NODE] FILE [options]",
   summary = "Back up all shared objects and a node's journals to one file while the cluster is running. The backup is a consistent "
-    .. "snapshot. The objects need no data directories. The backup of a node that is not a member has only its journals.",
+    .. "snapshot. It works without data directories too. The backup of a node that is not a member has only its journals.",
   examples = {
     { "holt backup shop.backup --node n1", "back up the cluster through any of its members, with that member's journals" },
     { "holt backup shop.backup --no-journals --node n1", "back up only the shared objects" },
@@ -129,7 +129,8 @@ return {
     { "local", help = "back up this node's local state; works without a quorum" },
     { "journals", help = "fail if the journals are in memory, and let holt restore --replace replace the journals of a directory" },
     { "no-journals", help = "leave out the node's journals, and the key of its data directory" },
-    { "accept-lost", help = "implies --journals; record the handled entries that no member has as lost, so that later backups succeed" }
+    { "accept-lost", help = "implies --journals; record as lost the handled journal entries that no member has, so that later backups "
+      .. "succeed" }
   ),
   arguments = { min = 1, max = 2, names = "FILE" },
   run = function(values, arguments)

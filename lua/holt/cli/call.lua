@@ -9,8 +9,8 @@ local verb = {
   usage = "holt call SUBJECT [VALUE...] [options]",
   summary = "Send a request to a subject and print the reply. The nearest node that serves the subject handles the request. A VALUE that "
     .. "is not valid JSON is sent as a string, and several values are sent as a list. A string reply is printed as is, and any other reply "
-    .. "as JSON. Exits with 7 if no node serves the subject, 4 on timeout, and 1 if the handler raises an error, or returns "
-    .. "nil and a string or an error of holt. For nil and a string, both values are printed.",
+    .. "as JSON. Exits with 7 if no node serves the subject, and with 4 on timeout. Exits with 1 if the handler raises an error, or "
+    .. "returns nil followed by a string or a holt error. For nil and a string, both values are printed.",
   examples = {
     { "holt call price apple --node n1", 'send the string "apple" as the request' },
     { "holt call add 1 2", "send the list [1, 2]" },

@@ -411,7 +411,7 @@ return {
   },
   flags = asking.flags(
     { "check", help = "only validate the input; does not contact a node" },
-    { "replace", help = "delete the jobs that a queue of the input has now" },
+    { "replace", help = "first delete the existing jobs of each imported queue" },
     { "strict", help = "import nothing if a job would be left out because an earlier one has its id" }
   ),
   arguments = { min = 0, max = 1, names = "[FILE]" },

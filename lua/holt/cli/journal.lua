@@ -30,7 +30,7 @@ local verb = {
     { "cursor", value = "NAME", help = 'name of the cursor that stores the read position (default: "holt journal")' },
     { "skip", value = "POSITION", help = "skip unreadable entries up to this position", kind = "integer", min = 1 },
     { "meta", help = "with --no-repl: also print hash, author, sequence, holder, node, time and position" },
-    { "strict", help = "with --no-repl: stop at the first rejected line; the exit code is 5 also without this flag" },
+    { "strict", help = "with --no-repl: stop at the first rejected line; such a line always gives exit code 5" },
     { "log-level", value = "LEVEL", values = LEVELS,
       help = "trace, debug, info, warn, error or silent (default: warn; env: HOLT_LOG_LEVEL)" },
     { "log-format", value = "FORMAT", values = { "text", "json" },

@@ -60,13 +60,14 @@ texts.list = {
 }
 
 texts.release = {
-  summary = "Lift the hold on the workflows that an outbox feeds, and let the waits that are due time out. The runs then continue without "
+  summary = "Release the workflows that wait for an outbox's relay, so that overdue waits time out. The runs then continue without "
     .. "the signals that the relay has not yet delivered.",
   examples = {
     { "holt outbox release --node n1", "lift the hold after a restart of all members, if the database is down and nothing was restored" },
     { "holt outbox release billing --forget --node n1", "stop workflows from waiting for an outbox that you no longer use" },
   },
-  flags = { { "forget", help = "until the outbox is used again, do not make its workflows wait for it, or alert that it has no relay" } },
+  flags = { { "forget", help = "until the outbox is used again, do not make its workflows wait for it, and do not alert that it has no "
+    .. "relay" } },
   show = verbs.silent,
 }
 

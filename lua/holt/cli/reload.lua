@@ -25,8 +25,8 @@ local verb = {
     control_flag,
     asking.CLUSTER,
     { "timeout", value = "SECONDS", help = "how long to wait for a node to reload (default: 35)", kind = "seconds" },
-    { "all", help = "reload all nodes on this machine, each after the previous one is ready again; needs --topology where holt down "
-      .. "needs FILE" },
+    { "all", help = "reload all nodes on this machine, each after the previous one is ready again; needs --topology whenever holt down "
+      .. "would need FILE" },
     { "force", help = "reload even if open workflow runs have a replay mismatch; those runs wait for compatible code" },
     asking.TOPOLOGY,
     asking.SOCKETS,

@@ -240,8 +240,8 @@ return {
   name = "restore",
   usage = "holt restore FILE [--data FOLDER] [options]",
   summary = "Restore a backup into a data directory. The directory becomes the first member of a new cluster, and gets the journals too if "
-    .. "the backup has any. It keeps its own journals, unless the backup was made with --journals or you pass --journals-only. "
-    .. "Without a directory, the command verifies the backup and lists its contents.",
+    .. "the backup has any. Journals that the directory already has are kept, unless the backup was made with --journals or you pass "
+    .. "--journals-only. Without a directory, the command verifies the backup and lists its contents.",
   examples = {
     { "holt restore shop.backup", "verify the backup, and list its contents" },
     { "holt restore shop.backup --data data/n1", "restore it; then start the member with: holt run shop.lua --name n1 --data data/n1 …" },

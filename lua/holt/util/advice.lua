@@ -8,8 +8,8 @@ return {
     .. "If too much was sent at once, wait and send again.",
   busy = "Wait for the operations in progress, then try again.",
   canceled = "The cause is task:cancel(), or that the node was closed.",
-  cannot_block = "Lua cannot suspend table.sort, string.gsub, a finaliser, the function of update or the body of a txn. "
-    .. "Make the call before or after it. In a txn, write through t, as in t:set(map, key, value).",
+  cannot_block = "A call cannot wait inside table.sort, string.gsub, a finaliser, the function of update or the body of a txn. "
+    .. "Move the call outside that function. In a txn, write through t, as in t:set(map, key, value).",
   closed = "A closed node, peer or stream cannot be reused. Create a new one.",
   codec = "The codec cannot represent the value, such as a function, a cycle, or NaN in JSON. Send plain values, or use another codec.",
   compacted = "Read the state and watch from its revision, or watch with resync = true. If a loop at a client raised this, start "
@@ -23,14 +23,15 @@ return {
   disk_full = "The write was not done. Make room on the disk or in the user's quota, or raise ulimit -f: the message says which. A member "
     .. "then recovers by itself; repeat other writes.",
   duplicate = "The second link was closed, and the first stays. Nothing is lost.",
-  end_of_stream = "After a read, this is the normal end: all data has arrived. If a link to a node has ended, holt reconnects by itself.",
+  end_of_stream = "After a read, this is the normal end: no more data will arrive. If a link to a node has ended, holt reconnects by "
+    .. "itself.",
   exists = "Choose another name or directory, or remove the existing one.",
   expired = "Renew the certificate with `holt keys renew NAME`, and copy its file to the node, which takes it without a restart. "
     .. "Or a clock is wrong: compare `date` on both machines. "
     .. "For a job that has expired, see docs/use/jobs.md.",
   fenced = "The lock was lost. Stop the work that it protects, and take the lock again.",
-  foreign = "The other node or the data directory belongs to another cluster, or the directory to another node. The message names both. "
-    .. "For the store of a remote map, give each cluster its own prefix; map:resume() takes the store over.",
+  foreign = "The other node or the data directory belongs to another cluster, or the directory belongs to another node. The message names "
+    .. "both. For the store of a remote map, give each cluster its own prefix; map:resume() takes the store over.",
   full = "Nothing was written. Remove entries or start workers; node:objects() shows the sizes. If the members have the memory, raise the "
     .. "quota with `holt member quota SIZE` or cluster.max_state_bytes (docs/run/full-state.md). If the error names "
     .. "a queue's max_jobs, add workers, raise that option, or give queue:put the option wait.",
@@ -56,7 +57,8 @@ return {
   not_holt = "Another kind of server has that port. Check host and port.",
   not_leader = "Repeat the request; holt passes it on to the leader.",
   not_subscribed = "Call subscribe before you change metadata or unsubscribe.",
-  option_conflict = "Use the codecs of the object's first write. A journal keeps its first schema or codec, so leave that option out.",
+  option_conflict = "Open the object with the codecs of its first write. A journal keeps its first schema or codec, so leave that option "
+    .. "out.",
   permission = "Check the owner and mode of the file or directory, and whether the disk is read-only. Ports below 1024 need root. In the "
     .. "API, the token is missing or unknown. Nothing was changed.",
   protocol = "The link was closed, and the message says what was wrong. Check that the other side is a holt node.",
@@ -66,11 +68,11 @@ return {
   rolled_back = "A data directory was replaced by an older copy. Keep all directories; docs/run/backup.md says how to continue.",
   schema = "A value does not fit the schema, or the schema itself is wrong. The message says where.",
   schema_conflict = "Add fields instead of changing them. Or run `holt journal check NEW.proto --data FOLDER`, which names the first "
-    .. "affected entry; --accept takes a schema that reads all entries.",
+    .. "affected entry. With --accept, it stores the schema anyway, provided that all entries decode.",
   script_error = "The message names the file and the line.",
   self_connect = "The node was given its own address, and skips it. No action is needed.",
   stalled = "The peer is overloaded or paused, or its handlers wait. Look at that node. "
-    .. "As the problem of a journal or an offline copy, it means that the disk of this node hangs.",
+    .. "If a journal or an offline copy reports this code, the disk of this node hangs.",
   store_lost = "A remote map's store was wiped, or is an older copy. map:resume() continues with what it has; map:clear() empties it.",
   stuck = "The run has used up its attempts, it has a replay mismatch, or it has passed a limit. "
     .. "`holt workflow get NAME ID` says why; then use `holt workflow retry` or `holt workflow cancel`.",

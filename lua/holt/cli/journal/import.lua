@@ -18,9 +18,9 @@ local verb = {
   name = "journal import",
   usage = "holt journal import FILE --data FOLDER [options]",
   summary = 'Append the entries in a JSON file to a journal. FILE contains one {"name": …, "payload": …} object per line, or a JSON array '
-    .. "of such objects. Rejected lines are reported by number, the other lines are imported, and the exit code is 5, as it is "
-    .. "if an invalid key or an unknown field is left out. If you run the import again after a kill, a full disk or fixing rejected "
-    .. "lines, it writes only the missing lines.",
+    .. "of such objects. Rejected lines are reported by number, and the other lines are imported. Exits with 5 if a line was rejected, or "
+    .. "an invalid key or unknown field was left out. If you run the import again after a kill, a full disk or fixing rejected lines, it "
+    .. "writes only the missing lines.",
   examples = {
     { "holt journal import shop.ndjson --data copy --schema shop.proto", "import a file" },
     { "holt journal export --data data | holt journal import - --data copy --codec json", "import from standard input" },

@@ -5,9 +5,9 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "journal skip",
   usage = "holt journal skip JOURNAL POSITION [options]",
-  summary = "Let the handlers of a running node give up the entries up to a position at which they are failing, or which they cannot "
-    .. "read. A handler with the option dead stores a dead letter. Each node has its own positions, which holt status shows for a stall. "
-    .. "Exits with 1 if no handler was waiting.",
+  summary = "Skip entries that a running node's handlers are failing on or cannot read, up to POSITION. A handler with the option dead "
+    .. "stores a dead letter. Positions differ between nodes; holt status shows the position of a stall. Exits with 1 if no handler was "
+    .. "waiting.",
   examples = {
     { "holt journal skip scans 31 --node hub", "give up the entry at which a handler of the node hub keeps failing" },
     { "holt journal skip scans 31 --node depot7 --connect hub:7001 --keys ada.pem", "do that at a remote node that runs with --admin ada" },

@@ -73,8 +73,8 @@ end
 ---@type holt.VerbText
 return {
   summary = "Show or change a queue's stored options. Each flag sets an option before the options are printed, and the value none removes "
-    .. "the option. The rate, concurrency, max-jobs, keep and per-tenant limits apply everywhere. For any other option, a script that "
-    .. "sets the option keeps using its own value. A script overwrites a stored value only when the value in the script changes.",
+    .. "the option. The stored rate, concurrency, max-jobs, keep and per-tenant limits always apply. For any other option, a script's own "
+    .. "value wins over the stored one. A script overwrites a stored value only when the value in the script changes.",
   examples = {
     { "holt queue options mail --node n1", "show the stored options" },
     { "holt queue options mail --rate 10 --node n1", "limit the queue to ten jobs per second" },
