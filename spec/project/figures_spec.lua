@@ -248,6 +248,18 @@ compare ours absent jobs
       assert.equal(before, read(copy .. "/README.md"))
     end)
 
+    it("completes a whole run in which a measure has failed", function()
+      local before = read(copy .. "/README.md")
+      add_program("scripts/measures/bus", "exit 3")
+      local code, output = shell("VALUE=20 " .. MANUAL)
+      assert.equal(1, code)
+      assert.matches("scripts/bench manual 1 1 bus\n", output, 1, true)
+      assert.equal(before, read(copy .. "/README.md"))
+      run("cp measure scripts/measures/bus")
+      run("VALUE=30 " .. MANUAL .. " bus")
+      assert.matches("holt 9.9.9: 30 20 20\n", read(copy .. "/README.md"), 1, true)
+    end)
+
     it("keeps the last run if a measure fails, was not in that run, or has another peer", function()
       local before = read(copy .. "/build/figures.txt")
       add_program("scripts/measures/bus", "exit 3")

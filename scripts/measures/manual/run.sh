@@ -3,11 +3,17 @@
 # What `scripts/bench manual` measures for tables.md, and `scripts/bench details` for details.md. With 3 runs of 1 second, the first
 # takes twenty minutes on two cores, and the second five.
 
+failed=()
+
 # In the lines of a run, `measure: NAME` precedes what that measure has printed. The conditions come last.
 step() { # NAME [ARGUMENT...]
   [ ${#repeated[@]} = 0 ] || [[ " ${repeated[*]} " = *" $1 "* ]] || return 0
   echo "measure: $1" >>"$BENCH_WORK/lines"
-  measure "$@"
+  if [ ${#repeated[@]} -gt 0 ]; then
+    measure "$@"
+  elif ! try_measure "$@" && [[ " ${failed[*]} " != *" $1 "* ]]; then
+    failed+=("$1")
+  fi
 }
 
 has_http_servers() {
@@ -77,6 +83,10 @@ end_run() {
   fi >>"$BENCH_WORK/lines"
   cp "$BENCH_WORK/lines" "$raw"
   progress "done; the lines are in $raw"
+  if [ ${#failed[@]} -gt 0 ]; then
+    echo "No page was changed. Repeat the measures that have failed: $(condition command) ${failed[*]}" >&2
+    exit 1
+  fi
 }
 
 measure_manual() {
