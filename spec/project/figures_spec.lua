@@ -177,7 +177,11 @@ tell cherries weight 6 kg
   end
 
   it("has a place in the pages for each of its tables", function()
-    for verb, files in pairs { manual = { "tables.md", "figures.txt" }, details = { "details.md", "details.txt" } } do
+    for verb, files in pairs {
+      manual = { "tables.md", "figures.txt" },
+      details = { "details.md", "details.txt" },
+      counts = { "counts.md", "counts.txt" },
+    } do
       local tables = copy .. "/scripts/measures/manual/" .. files[1]
       write(tables, (read(tables):gsub("%b{}", "{build}")))
       write(copy .. "/build/" .. files[2], "build: holt 9\n")
@@ -309,6 +313,13 @@ compare ours absent jobs
       run("scripts/bench manual --write")
       assert.matches("\n9.98 MB; 1.00 kB; 1.10 ms, 900 µs to 1.30 ms; 1,000,000\n", read(copy .. "/" .. PAGE), 1, true)
       assert.matches("\nNATS 2.9.10\n", read(copy .. "/README.md"), 1, true)
+    end)
+
+    it("writes a number without its unit", function()
+      write(copy .. "/scripts/measures/manual/tables.md", "## one\n\n{number a m}\n\n## two\n\n{build}\n")
+      write(copy .. "/build/figures.txt", line("a", 11234, "instructions") .. "build: holt 9\n")
+      run("scripts/bench manual --write")
+      assert.matches("\n11,200\n", read(copy .. "/" .. PAGE), 1, true)
     end)
 
     it("leaves the details to details --write, which leaves the rest", function()

@@ -1,7 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # scripts/bench sets runs and repeated
-# What `scripts/bench manual` measures for tables.md, and `scripts/bench details` for details.md. With 3 runs of 1 second, the first
-# takes twenty minutes on two cores, and the second five.
+# What `scripts/bench manual` measures for tables.md, `scripts/bench details` for details.md, and `scripts/bench counts` for counts.md.
 
 failed=()
 
@@ -22,6 +21,8 @@ has_http_servers() {
 }
 
 has_connectors() { has mosquitto && has pgbench || left_out "A part of the comparison of connectors" "mosquitto postgresql"; }
+
+has_counters() { has valgrind node nft tc || left_out "A tool for counting" "valgrind nodejs nftables iproute2"; }
 
 check_installed() { # SYSTEM...
   local system missing=0
@@ -51,6 +52,9 @@ conditions() { # VERB
 begin_run() { # VERB
   mkdir -p build
   conditions "$1" >"$BENCH_WORK/conditions"
+}
+
+common_versions() {
   version nats NATS nats-server --version
   version redis Redis redis-server --version
   version node Node.js node --version
@@ -95,6 +99,7 @@ measure_manual() {
   . scripts/measures/lib/measure.sh
   check_installed nats zeromq etcd bullmq rq
   begin_run manual
+  common_versions
   version zeromq ZeroMQ pkg-config --modversion libzmq
   version etcd etcd etcd --version
   version bullmq BullMQ node -p 'require("./build/tools/bullmq/node_modules/bullmq/package.json").version'
@@ -131,6 +136,7 @@ measure_details() {
   . scripts/measures/lib/measure.sh
   check_installed nats redis http_servers connectors
   begin_run details
+  common_versions
   version nginx nginx nginx -v
   check_repeated
   step expire "$(scaled 100000)" $((2 + $(scaled 3)))
@@ -141,12 +147,31 @@ measure_details() {
   for name in follower-burst big-value far-snapshot backlog mesh bystander watches idle-workers job-entries prefix snapshots clients journal-keys; do
     step "$name"
   done
+  step waiting-puts
+  step offline-copy "$(scaled 1000)"
   for ((run = 1; run <= runs; run++)); do
     step cluster cluster_{mem,durable}_{seq,c64} cluster_local_read
     step queue
     for name in echo postgres mqtt nats-bridge; do step "$name"; done
     step journal journal_durable_{seq,c64} journal_replicated journal_catchup_single
   done
+  end_run
+}
+
+# Each count is taken once, whatever RUNS and SECONDS are.
+measure_counts() {
+  local raw=build/counts.txt traced=({job,work}{,-in-trace} batch node-job run)
+  prepare
+  . scripts/measures/lib/measure.sh
+  check_installed counters
+  begin_run counts
+  version gcc gcc gcc -dumpfullversion
+  echo "architecture: $(uname -m)" >>"$BENCH_WORK/conditions"
+  check_repeated
+  step instructions set txn api-set api-{set,put}-unopened job batch work node-{job,json} run client-{work,run} event notify publish start
+  BENCH_SAMPLED=0.01 step instructions "${traced[@]}"
+  step idle-client
+  step narrow-link
   end_run
 }
 
@@ -157,3 +182,5 @@ write_pages() { # MARK TABLES
 write_manual() { write_pages figures tables.md; }
 
 write_details() { write_pages details details.md; }
+
+write_counts() { write_pages counts counts.md; }

@@ -41,5 +41,5 @@ end
 local name = "waiting_puts_" .. put_count
 report.result(name, "plain", median(plain) * 1e6, "us")
 report.result(name, "waiting", median(waiting) * 1e6, "us")
-report.result(name, "ratio", median(plain) / median(waiting), "")
+report.result(name, "ratio", median(plain) / median(waiting), "times")
 os.exit(0)
