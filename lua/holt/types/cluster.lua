@@ -18,7 +18,7 @@ local Node = {}
 ---`false`: the member votes but does not stand for election, except to pass on committed entries that only it has. Allowed for at most half
 ---of the voters.
 ---@field can_lead? boolean Default true.
----With `members = 1` and an empty data directory: [bootstrap](../run/members.md#bootstrap-or-join) even if no node answers at a seed.
+---With `members = 1` and an empty data directory: [bootstrap](../run/members.md#bootstrap-or-join) even if no `connect` address answers.
 ---@field begin_alone? boolean Default false.
 ---`false`: a learner, which receives everything and has no vote. The option is read only when the node joins, so to demote a voter, also
 ---remove it from the cluster. `true` also gives a vote to a [one-off script](../run/members.md#one-off-scripts).
@@ -64,8 +64,8 @@ local Node = {}
 ---A member waits for a leader, a client for a member that serves it, and any other node for a link to each `connect` address. An address
 ---whose `attempts` are used up gives `unreachable`.
 ---
----`peers` replaces the wait for the `connect` addresses: the call waits until that many nodes are linked, in either direction, and the next
----event would [reach them](../use/events.md#waiting-for-peers).
+---With `peers`, the call ignores the `connect` addresses, and waits until [that many nodes](../use/events.md#waiting-for-peers) are linked,
+---in either direction, and would get the next event.
 ---@param options? holt.ReadyOptions|number
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, unreachable, unsupported, closed
@@ -96,10 +96,12 @@ function Node:barrier(options) end
 ---@return holt.Error? err timeout, closed
 function Node:applied(options) end
 
----The members: `name`, `id`, `address`, `role`, `self`, `leader`, `linked`, `can_lead`; at the leader also `match`, `lag`, `last_heard`.
----At a member also `clock_offset` and `clock_wrong`, once they are measured.
----A linked member has `health`, and `health_reason` unless it is "healthy".
----During an upgrade a member can have `holds_version`, or `older_version`: the newest version that its holt supports.
+---The members, each with `name`, `id`, `address`, `role`, `self`, `leader`, `linked` and `can_lead`, and:
+---
+--- - if this node leads: `match`, `lag`, `last_heard`.
+--- - if this node is a member: `clock_offset` and `clock_wrong`, once measured.
+--- - for a linked member: `health`, and `health_reason` unless it is "healthy".
+--- - during an upgrade, possibly: `holds_version`, or `older_version` (the newest version that its holt supports).
 ---@return table[]|nil members
 ---@return holt.Error? err closed
 function Node:members() end
@@ -107,7 +109,7 @@ function Node:members() end
 ---A shared map in which the members record their clients by name: `{ online, since, member, boot }`. Call it at every member.
 ---`since` is in seconds since 1970. A client that has been offline for 30 days is removed.
 ---A restart of the client changes `boot` and `since`.
----@param name string Of the map.
+---@param name string The map's name.
 ---@param options? { prefix?: string } Record only the clients whose names begin with `prefix`.
 ---@return holt.Map
 function Node:presence(name, options) end
@@ -201,7 +203,7 @@ function Node:queues(options) end
 ---@field kinds? string[] Any other kind gives `wrong_kind`.
 ---@field default? "map"|"queue"|"record"|"counter"|"emitter" The kind to open if there is no such object, instead of `not_found`.
 ---@field any_codec? boolean Also open an object with a custom codec, whose values then cannot be read or written.
----@field linearizable? boolean False: do not ask the other members whether the object is new. Default true.
+---@field linearizable? boolean With false, do not ask the other members about an unknown object. Default true.
 ---@field timeout? number
 
 ---Open an object of any kind and codec. Returns a handle, and true if the handle is new rather than one that is already open. Close a new
@@ -214,7 +216,7 @@ function Node:object(name, options) end
 
 ---Remove an object of any kind and codec by its name.
 ---@param name string
----@param options? { force?: boolean, timeout?: number } `force` removes a held lock, and a remote map without clearing its store.
+---@param options? { force?: boolean, timeout?: number } `force` removes even a held lock, and leaves a remote map's store uncleared.
 ---@return true|nil ok
 ---@return holt.Error? err not_found, locked, no_quorum, unknown, timeout, closed
 function Node:destroy(name, options) end
@@ -400,7 +402,8 @@ function Container:import(given, options) end
 -- Maps ---------------------------------------------------------------------------------------------------------------
 
 ---@class holt.MapOptions
----How values become bytes: "msgpack", "json", "raw", or a table with `encode`, `decode`, and if needed `id` and `canonical`.
+---How values become bytes: "msgpack", "json", "raw", or a table with `encode`, `decode`, and optionally
+---[`id` and `canonical`](../use/codecs.md#custom-codecs).
 ---@field codec? string|table Default "msgpack".
 ---@field key_codec? string|table The same for keys. Equal keys need equal bytes.
 ---@field value_codec? string|table The same as `codec`.
@@ -409,21 +412,21 @@ function Container:import(given, options) end
 ---@field request_timeout? number Default: the node's.
 ---@field max_batch_bytes? integer Split calls such as `set_all` into writes of about this size. Default 256 KiB.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
----@field stale? boolean The default for this handle's reads.
+---@field stale? boolean Whether reads are stale by default.
 ---@field ttl? number Seconds until an entry expires, if the write has no `ttl` of its own. Default: never.
 ---@field with_old? boolean With false, sets and removes return no old values, which saves copying them. Default true.
 ---@field offline? boolean At a client, keep a copy in the data directory, and answer local reads from it.
----@field prefix? string With `offline`: the copy, loops, `size`, listeners and watches have only the keys that begin with it.
+---@field prefix? string With `offline`: the copy, iterators, `size`, listeners and watches have only the keys that begin with it.
 
 ---@class holt.CopyStatus
----@field name string Of the map.
----@field prefix? string Of the handle.
+---@field name string The map's name.
+---@field prefix? string The handle's `prefix`.
 ---@field revision integer The copy equals the map at this revision; 0 before the first copy.
----@field age? number Seconds since the copy was last known to be current. If unknown: `math.huge`, and absent in a status.
----@field is_age_estimated boolean The node has started since then, so the age depends on its clock.
+---@field age? number Seconds since the copy was last known to be current. If unknown: `math.huge`, and absent in `node:status()`.
+---@field is_age_estimated boolean The node has restarted since the copy was current, so the age depends on its clock.
 ---@field is_current boolean The copy has caught up, and follows a member that has a leader.
 ---@field entries? integer Absent before the first copy, and at a member.
----@field bytes? integer Of their keys and values.
+---@field bytes? integer The size of keys and values.
 ---@field problem? string Why the copy cannot update, other than a missing link.
 ---@field problem_code? string The code of that error.
 
@@ -434,10 +437,10 @@ function Container:import(given, options) end
 
 ---@class holt.Page
 ---@field entries holt.MapEntry[]
----@field has_more boolean Whether `limit` has left entries out.
+---@field has_more boolean Whether `limit` or `max_bytes` has left entries out.
 ---@field revision integer The page shows the map at this revision: pass it as `since` to `watch`.
 
----Values by key, the same on all members.
+---A replicated key-value store. It inherits `size`, `clear` and more.
 ---@class holt.Map: holt.Container
 local Map = {}
 
@@ -511,7 +514,7 @@ function Map:insert(key, value, options) end
 function Map:update_if(key, value, expected, options) end
 
 ---Replace a value by what `f` returns for it, atomically. `f` gets nil for an absent key, and removes the entry by returning nil. If `f`
----returns nothing, the entry stays, and the call returns false. If `f` returns `nil, err`, so does the call, without a write. See
+---returns nothing, the entry stays, and `done` is false. If `f` returns `nil, err`, the call writes nothing and returns both. See
 ---docs/use/maps.md#atomic-read-modify-write: `f` may run again, and must not wait. Raises if `f` reads a shared object, sends an event, or
 ---changes its table and returns nothing. Raises if the entry has a TTL or a lease, and neither the options nor the handle's `ttl` say what
 ---becomes of it.
@@ -539,7 +542,7 @@ function Map:remove(key, options) end
 function Map:remove_if(key, expected, options) end
 
 ---Set many entries. Returns true and the old values by key. Large tables take several writes (`max_batch_bytes`): after a failure,
----`err.done` entries remain set.
+---`err.done` counts the entries that were set.
 ---@param entries table
 ---@param options? holt.OverwriteOptions
 ---@return true|nil done
@@ -575,19 +578,19 @@ function Map:touch(key, ttl, options) end
 ---@return holt.Error? err closed
 function Map:ttl_of(key, options) end
 
----The revision and age of the offline copy. It needs the option `offline`.
+---The revision and age of the local copy that the option `offline` keeps.
 ---@param options? { timeout?: number } How long to wait for the copy to load from the disk.
 ---@return holt.CopyStatus
 function Map:copy(options) end
 
----Iterate over new changes, or over the changes after the revision `since`. `key` selects one key's changes and `clear`, and cannot be
----combined with `prefix`. See docs/use/maps.md#watch-a-map: If the changes are not kept, the watch raises `compacted`; with `resync` it
+---Iterate over new changes, or over the changes after the revision `since`. `key` selects one key's changes and `clear` events, and cannot
+---be combined with `prefix`. See docs/use/maps.md#watch-a-map: If the changes are not kept, the watch raises `compacted`; with `resync` it
 ---first returns the current entries instead. With `resync` and no `timeout`, a client's first read waits out an outage.
----@param options? { key?: any, prefix?: string, since?: integer, resync?: boolean, timeout?: number } `timeout` ends a quiet watch.
+---@param options? { key?: any, prefix?: string, since?: integer, resync?: boolean, timeout?: number } `timeout` ends an idle watch.
 ---@return holt.Watch
 function Map:watch(options) end
 
----Run `f(key, owner)` in a task for each key of this node's share. See docs/use/owners.md#the-owners-function: It starts again after an
+---Run `f(key, owner)` in a task for each key assigned to this node. See docs/use/owners.md#the-owners-function: It starts again after an
 ---error or a reload, and is canceled when the key or the ownership ends. What it has started ends with it.
 ---@param f fun(key: any, owner: holt.Owner): ...
 ---@param options? holt.OwnOptions
@@ -599,12 +602,13 @@ function Map:own(f, options) end
 ---at most once. After an error, `err.may_have_run` says whether the handler has run or still can.
 ---@param key any
 ---@param request? any One value; put several into a table.
----@param options? { timeout?: number } Default: the handle's timeout, within the deadline of the request being handled.
+---@param options? { timeout?: number } Default: `request_timeout`, or less if the calling handler's deadline is sooner.
 ---@return any ... What the handler returned.
 ---@return holt.Error? err not_found, no_responder, timeout, unreachable, remote_error, denied, too_large, limit, codec, closed
 function Map:call(key, request, options) end
 
----The name of the node that owns a key. It is nil while no node has the key's partition, or that node is leaving. The key need not exist.
+---The name of the node that owns a key. It is nil while no node has the key's [partition](../use/owners.md#hand-over), or that node is
+---leaving. The key need not exist.
 ---@param key any
 ---@param options? holt.ReadOptions
 ---@return string|nil name
@@ -626,7 +630,7 @@ function Map:keys(options) end
 ---@return fun(): any, any
 function Map:values(options) end
 
----Run `f` at each such event.
+---Run `f` at each event `name`.
 ---@param name holt.MapEvent
 ---@param f function
 ---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.
@@ -639,7 +643,7 @@ function Map:on(name, f, options) end
 ---@class holt.OwnOptions
 ---@field ttl? number Seconds until other nodes take over the keys of a silent node. Default 10.
 
----This node's share of the keys of a map.
+---The keys of a map that this node owns.
 ---@class holt.Owners
 local Owners = {}
 
@@ -677,7 +681,7 @@ function Owner:is_held() end
 ---@field codecs? table<string, string|table> By event. Other events take MessagePack.
 ---@field request_timeout? number How long `publish` waits for a node. Default: the node's.
 ---@field events_max? integer Changes of the subscriptions that may wait for slow listeners; more cause `resync`. Default 100000.
----@field stale? boolean The default for this handle's reads.
+---@field stale? boolean Whether reads are stale by default.
 ---@field api? boolean Programs may publish on it and list its subscribers through this node's HTTP API.
 
 ---@class holt.RecordOptions
@@ -688,7 +692,7 @@ function Owner:is_held() end
 ---@field with_old? boolean As for a map.
 ---@field request_timeout? number Default: the node's.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
----@field stale? boolean The default for this handle's reads.
+---@field stale? boolean Whether reads are stale by default.
 
 ---A table with named fields, the same on all members.
 ---@class holt.Record: holt.Container
@@ -776,7 +780,7 @@ function Record:set_all(fields, options) end
 ---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Record:update_all_if(new, expected, options) end
 
----Run `f` at each such event.
+---Run `f` at each event `name`.
 ---@param name holt.RecordEvent
 ---@param f function
 ---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.
@@ -792,8 +796,8 @@ local SharedEmitter = {}
 
 ---What an emitter tells about itself.
 ---@alias holt.SharedEmitterEvent
----| "dropped" # (event, name, err) `notify` could not send this event to that node. `name` is "*" if a client could not learn it.
----| "resync" # () This node may have missed events: it has not confirmed one, or is back after an outage. It can come twice.
+---| "dropped" # (event, name, err) `notify` could not send this event to that node. `name` is "*" if a client does not know which node.
+---| "resync" # () This node may have missed events: it failed to confirm one, or is back after an outage. `resync` can fire twice.
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
@@ -844,8 +848,8 @@ function SharedEmitter:has_subscribers(event, options) end
 ---@return table<string, any>? errors The errors that listeners raised or returned, by node, or nil.
 function SharedEmitter:publish(event, ...) end
 
----Send an event without waiting for its handlers. Returns whether any node listens. Waits while 16 MiB are in flight to a node. A node
----(`err.node`) that accepts nothing for a second is skipped, and `dropped` reports its events.
+---Send an event without waiting for its handlers. Returns whether any node listens. Waits while 16 MiB are in flight to a node. If a node
+---accepts nothing for a second, the call skips it, names it in `err.node`, and fires `dropped`.
 ---@param event string
 ---@param ... any
 ---@return boolean|nil heard
@@ -913,7 +917,7 @@ function Subscriptions:has(event, node, options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Subscriptions:nodes(event, options) end
 
----Run `f` at each such event.
+---Run `f` at each event `name`.
 ---@param name holt.SubscriptionsEvent
 ---@param f function
 ---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.

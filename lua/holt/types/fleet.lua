@@ -15,7 +15,7 @@
 ---@field timeout? number
 
 ---@class holt.FleetPlace
----@field member string The member that it has reached.
+---@field member string The member that the client has reached.
 ---@field address string The host that it comes from.
 
 ---@class holt.DuplicateClient
@@ -35,7 +35,7 @@
 ---@field reported? integer When it reported the following fields, in seconds since 1970. It is absent until the client has reported.
 ---@field release? string
 ---@field script? string The name of the script's file.
----@field digest? string Of the script and its modules.
+---@field digest? string A hash of the script and its modules.
 ---@field unsent? integer Entries of its journals that no other replica has confirmed. Absent without a journal.
 ---@field copies? "current"|"behind"|"unknown" The worst state of its offline copies. Absent without one.
 ---@field copy_age? integer The age of its oldest copy in seconds, unless that is unknown.
@@ -51,7 +51,7 @@
 ---@class holt.Fleet
 ---@field clients holt.FleetClient[] The worst first: by state, then those with a problem, then by unsent entries, then by silence.
 ---@field count integer How many clients match.
----@field counts table<holt.FleetState, integer> The same by state.
+---@field counts table<holt.FleetState, integer> Matching clients by state.
 ---@field versions holt.FleetVersion[] What they run: the hundred commonest versions.
 ---@field warnings string[] Why the list may be incomplete or out of date. Only a member gives them.
 ---@field expiring? { count: integer, clients: holt.FleetClient[] } How many certificates end within 14 days, and the first ten.

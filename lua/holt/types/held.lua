@@ -31,8 +31,8 @@ function Job:is_held() end
 ---@return holt.Error? err timeout, no_quorum, unknown, closed, full
 function Job:ack(options) end
 
----Postpone the job, without counting this attempt. `work` then ignores what its function returns. `at_most` limits the wait for `at` to
----this many seconds, in case clocks are set back.
+---Postpone the job, without counting this attempt. `work` then ignores what its function returns. With `time.at`, `at_most` limits the wait
+---to that many seconds, in case clocks are set back.
 ---@param time number|{ at: number, at_most?: number } Seconds, or a time of day as for `put`. `math.huge`: until the job is promoted.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
@@ -88,7 +88,7 @@ function Job:detach() end
 ---@class holt.Attempt
 ---@field node string|nil The member or client that reserved the job.
 ---@field worker string|nil The option `worker` of that reserve.
----@field started number Seconds since 1970, plus the time that the cluster has been down since.
+---@field started number Seconds since 1970. Any later downtime of the cluster is added.
 ---@field duration number Seconds; so far, if it is in progress.
 ---@field error string|nil The first 200 bytes of why it failed.
 
@@ -101,7 +101,7 @@ function Job:detach() end
 ---@field reason "expired"|nil Set if the job has failed because it expired.
 ---@field may_have_run true|nil Set if the job has expired, but a worker may have started it before.
 
----What `queue:counts` gives. For one tenant it has the states, `failing`, `is_paused`, `resumes_in` and `is_queue_paused`.
+---What `queue:counts` gives. With `tenant`, it has only the counts by state, `failing`, `is_paused`, `resumes_in` and `is_queue_paused`.
 ---@class holt.JobCounts
 ---@field name? string Only in `node:status()` and `node:queues()`.
 ---@field letters? table<string, integer> Only in `node:queues()`: how many dead letters it holds, by the queue that they came from.
@@ -116,7 +116,7 @@ function Job:detach() end
 ---@field waits? { count: integer, seconds: number } Jobs taken, and their total time in the state ready. Counted like `finished`.
 ---@field runs? { count: integer, seconds: number } Ended leases, and their total duration. Counted like `finished`.
 ---@field max_jobs? integer The stored option.
----@field refusals? integer With `max_jobs`: the writes that it has refused since this member loaded the queue.
+---@field refusals? integer With `max_jobs`: the writes that the limit has refused since this member loaded the queue.
 ---@field unattended? number Seconds for which jobs have been free to take, while no worker in the cluster took or held one.
 ---@field idle_workers? integer Workers that wait for a job at this member or its clients. Only in a member's `status()` and `queues()`.
 ---@field oldest number The highest `age` of a job in the queue, to within a second; 0 if none has one.
@@ -146,7 +146,7 @@ function Workers:pause(seconds) end
 ---@field wait? number Seconds to wait for the lock. Default 0.
 ---@field ttl? number Seconds until the lock is free if this node dies. Default 10.
 ---By default, losing the lock cancels the task that took it, and an error in that task releases the lock. `false` turns both off. With
----`true`, the cancel is not logged, and also happens when the node closes.
+---`true`, the task is also canceled when the node closes, and no cancellation is logged.
 ---@field cancel? boolean
 ---@field try? boolean If the lock is not acquired, return `nil, err`. By default the error is raised.
 ---@field timeout? number Seconds.

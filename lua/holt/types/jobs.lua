@@ -80,8 +80,7 @@ function Queue:dead_letter_queue(options) end
 ---@field timeout? number As for the queue.
 
 ---Run `f(body, job)` for each job. If `f` returns, the job is done. If `f` raises an error, or returns `nil, err`, `false, reason` or a
----failed response, the job is tried again; a raised error is also an `error` event of the node.
----The options may follow the function.
+---failed HTTP response, the job is tried again; a raised error is also an `error` event of the node. The options may follow the function.
 ---@param options? holt.WorkOptions
 ---@param f fun(body: any, job: holt.Job): ...
 ---@return holt.Workers
@@ -94,7 +93,7 @@ function Queue:work(options, f) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:options(options) end
 
----Change the named stored options in one step. Running leases keep their old options.
+---Change the named stored options in one step. Leased jobs keep their old options.
 ---@param changes holt.QueueChanges
 ---@param options? { timeout?: number, fence?: integer }
 ---@return true|nil ok
@@ -198,15 +197,15 @@ function Queue:counts(options) end
 ---@return string? detail
 function Queue:result(id, options) end
 
----The outcomes of up to 1,000 jobs. The wait ends when any job has ended. Results beyond 1 MiB count as pending.
+---The outcomes of up to 1,000 jobs. The wait ends when any job has ended. After 1 MiB of results, further jobs show as pending.
 ---@param ids (string|integer)[]
 ---@param options? holt.ResultOptions
 ---@return holt.JobResult[]|nil results
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:results(ids, options) end
 
----Remove a job, in any state, and forget its id. False if there is none. A worker that has the job loses its lease. A dead letter's
----original queue forgets the id too, if this node may write to that queue.
+---Remove a job, in any state, and forget its id. False if there is none. A worker that has the job loses its lease. For a dead letter, its
+---original queue also forgets the id, if this node may write there.
 ---@param id string|integer
 ---@param options? { keep_origin?: boolean, timeout?: number, fence?: integer } With `keep_origin` the original queue keeps the id.
 ---@return boolean|nil canceled
@@ -220,7 +219,7 @@ function Queue:cancel(id, options) end
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, fenced
 function Queue:promote(id, options) end
 
----Run `f` at each such event.
+---Run `f` at each event `name`.
 ---@param name holt.QueueEvent
 ---@param f function
 ---@param options? { concurrency?: integer } By default a handle's listeners run sequentially.

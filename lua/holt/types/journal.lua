@@ -22,7 +22,8 @@
 
 ---@class holt.EmitOptions
 ---@field key? string What the entry is about, such as `"order-17"`: 1 to 255 bytes. `log:read` finds its entries by an index.
----@field id? string Like `key`, but [writes nothing](../use/journal.md#deduplication) if this replica has an entry of that name and key.
+---Acts as `key`, but the emit [writes nothing](../use/journal.md#deduplication) if this replica has an entry of that name and key.
+---@field id? string
 ---@field raw? boolean The message is bytes, as `log:read { raw = true }` gives them. The schema may lack its name.
 ---@field holders? integer Wait until this many other replicas have the entry on their disks.
 ---@field majority? boolean Wait until a majority of the cluster's voters has the entry on disk.
@@ -65,19 +66,20 @@
 
 ---A cursor or group that waits at an entry which it cannot read.
 ---@class holt.JournalStall
----@field position integer Of the entry.
+---@field position integer The entry's position.
 ---@field code string `corrupt` or `schema`; `stuck_handler` for a handler that has spent 30 s on the entry, or whose `dead` refuses it.
----@field message string Who waits, and for what.
+---@field message string Who waits, and why.
 ---@field backlog integer The entries from `position` on, of any name.
 
 ---@class holt.JournalStats
 ---@field id string The same as `log.id`.
 ---@field first integer Position of the oldest entry.
 ---@field next integer Position of the next entry.
----@field entries integer Your kept events and holt's own entries: openings, announcements and records of `keep`. Keys do not count.
----@field bytes integer On the disk, of all journals of the data directory.
+---Your kept events and holt's own entries: authors' starts, announcements and records of `keep`. A `key` adds nothing.
+---@field entries integer
+---@field bytes integer The disk space of all journals in the data directory.
 ---@field bytes_free integer The unused part, which `log:compact()` returns to the disk.
----@field emitted integer This and the following counters begin at the node's start.
+---@field emitted integer This and the following counters start at 0 with the node.
 ---@field received integer
 ---@field duplicates integer
 ---@field refused integer Forged, altered or malformed.
@@ -90,7 +92,7 @@
 ---@field commits integer
 ---@field unshared integer Kept entries that this node has emitted, at any start, and that no other replica has confirmed.
 ---@field dropped_unshared integer Entries of this node that `keep` dropped before another replica had confirmed them.
----@field holders integer Currently linked.
+---@field holders integer The number of linked replicas.
 ---@field holders_in_step integer Linked replicas that have all of this replica's entries. They may have more.
 ---@field authors integer
 ---@field majority_problem? string Why `keep` or an emit waits for a majority of the voters.
@@ -115,7 +117,7 @@ local Log = {}
 ---| "skipped" # (entry, err) A handler or reader with a cursor or group gave up this entry and continues.
 ---| "refused" # (node, err) Entries from this neighbour were forged, altered or malformed.
 ---| "forked" # (author, sequence, proof) An author wrote two entries of one number. Both are kept.
----| "truncated" # (author, sequence) Entries of this author up to this number are not kept any more, here or at the replicas.
+---| "truncated" # (author, sequence) Entries of this author up to this number were deleted, here or at the replicas.
 ---| "gap" # (gap) Unread entries are gone: positions `{ cursor, from, to }`, or `{ group, author, node, sequence, count, may_be_more }`.
 ---| "damaged" # (position) An entry is damaged on the disk. Linked replicas resend it.
 ---| "mended" # (position) A damaged entry is repaired.
@@ -127,13 +129,13 @@ local Log = {}
 ---@class holt.JournalEvents: holt.Emitter
 local JournalEvents = {}
 
----Run `f` at each such event.
+---Run `f` at each event `name`.
 ---@param name holt.JournalEvent
 ---@param f function
 ---@return self
 function JournalEvents:on(name, f) end
 
----Write an entry. Returns its hash when it is on the disk. A repeated `id` gives the first hash and `true`. See
+---Write an entry. Returns its hash when it is on the disk. For a repeated `id`, returns the earlier entry's hash and `true`. See
 ---docs/use/journal.md#append-entries: After an error with `err.hash` the entry is on this disk, but too few other replicas have it. With
 ---`err.may_have_run` and no `err.hash`, its outcome is unknown.
 ---@param name string The name of the message.
@@ -183,8 +185,8 @@ function Log:get(hash) end
 ---@return holt.Error? err not_found, closed
 function Log:cursor(name, where) end
 
----Make this node's cursors and groups skip unreadable entries up to this position. They still handle the readable ones. It fails with
----`not_found` or `closed`. See docs/use/journal.md#skipping-an-entry: A handler that is failing at such a position now gives up its entry
+---Make this node's cursors and groups skip unreadable entries up to this position. They still handle the readable ones. Errors:
+---`not_found`, `closed`. See docs/use/journal.md#skipping-an-entry: A handler that is failing at such a position now gives up its entry
 ---too, into `dead`.
 ---@param position integer
 ---@return true|nil ok
@@ -198,7 +200,7 @@ function Log:skip(position) end
 ---@return holt.Error? err locked, timeout, closed
 function Log:drop_place(name, options) end
 
----After a restore, release the workflow timeouts that [this journal's groups hold](../use/journal-signals.md#after-a-restore).
+---After a restore, resume the workflow timeouts that [this journal's groups have suspended](../use/journal-signals.md#after-a-restore).
 ---With `forget`, timeouts stop waiting for each group until it signals again. Use that after removing or renaming a group.
 ---@param options? { forget?: boolean, timeout?: number }
 ---@return string[]|nil workflows Those that the groups have signaled.
@@ -208,7 +210,7 @@ function Log:release(options) end
 ---Give messages codecs of your own: a name and a codec, or a table of codecs by name.
 ---@param name string|table
 ---@param codec? any
----@param options? { replace?: boolean } `replace`: the message may have a codec already.
+---@param options? { replace?: boolean } `replace` overrides an existing codec.
 ---@return holt.Log self
 function Log:register_codec(name, codec, options) end
 
@@ -273,7 +275,7 @@ function Reader:close() end
 ---@field payload any The message.
 ---@field key? string As given to `emit`.
 ---@field author string Identifies one start of a node.
----@field sequence integer Counts the entries of the author, including its opening entry and keys.
+---@field sequence integer The entry's number among its author's entries. holt's own entries also take numbers.
 ---@field holder string The id of the author's data directory (`log.id`).
 ---@field node string Name of the author's node. It ends in `?` if the name is not `proven` and another data directory has used it too.
 ---@field proven boolean A certificate of the cluster's authority vouches for `node`.

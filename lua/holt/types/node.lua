@@ -122,8 +122,8 @@ local Node = {}
 ---@return holt.Error? err timeout, closed
 function Node:flush(options) end
 
----Whether this start [continues where the last one stopped](../use/reconnects.md#restart-a-listener). If so, each event that the last start
----subscribed to is handled once or counted by a `gap`. If not, reload the state that you derive from events.
+---Whether this start [continues where the last one stopped](../use/reconnects.md#restart-a-listener). If so, each event that the previous
+---start subscribed to is handled once or counted by a `gap`. If not, reload the state that you derive from events.
 ---
 ---It waits for the first link, and for a round trip through all hubs. A client, an unnamed node, and a node that neither listens nor
 ---connects get `false` at once. The answer never changes, unless its reason is `"no_link"`.
@@ -136,8 +136,8 @@ function Node:resumed(options) end
 ---handler or a linked peer is busy. See docs/use/events.md#backpressure: If one (`err.node`) takes nothing for 30 s, the error is
 ---`stalled`, and the others got the event. For a client, a frozen peer and an own handler, that time is one second.
 ---
----If the node has no peer, not even a disconnected one, and no handler with `own` gets the event, the event is discarded and counted in
----`stats().no_peer`. A node that listens or connects then also reports `dropped`, and warns at most once a minute.
+---A node without peers (disconnected ones count as peers) discards each event that no `own` handler gets, and counts it in
+---`stats().no_peer`. If the node listens or connects, it also fires `dropped`.
 ---@param subject string Words joined by dots: "order.new".
 ---@param ... any What the handlers get; nil is kept.
 ---@return true|nil ok
@@ -148,8 +148,8 @@ function Node:emit(subject, ...) end
 ---unless `concurrency` (default 1) allows more.
 ---
 ---Handlers with the same `group` form a [queue group](../use/events.md#queue-groups): only one node handles each event. The emitting node
----is never chosen, except for events that its bridge imports. A group saves no traffic: each node, except a client, receives all events,
----and decodes only its share.
+---is never chosen, except for events that its [bridge](../use/bridges.md) imports. A group saves no traffic: each node, except a client,
+---receives all events, and decodes only those it handles.
 ---
 ---With `own = true` the handler also gets the events that this node emits: later, in order, and as copies. `own` excludes `group`.
 ---@param pattern string A subject; `*` is any one word, `>` at the end one or more: `order.*`, `sensor.>`.
@@ -218,7 +218,7 @@ function Node:listen(address) end
 ---If the name in `host:port` is no longer found, the node tries its last IP address for `buffer_timeout`. There it accepts only a peer
 ---with the same node name as before.
 ---
----The node warns while it cannot connect, and the level `info` logs each link that goes up or down.
+---The log level `info` shows each link that goes up or down.
 ---@param address string
 ---@param options? { attempts?: integer } Give up after this many failures in a row. Default: never.
 ---@return holt.Peer|nil peer
@@ -275,7 +275,7 @@ function Node:settings() end
 ---| "listening" # (address) The node accepts links at this address.
 ---| "peer_connected" # (peer) A link is up.
 ---| "peer_disconnected" # (peer, err) A link is down. This node reconnects if it made the connection.
----| "gap" # (origin, missed) Events of the node `origin` never arrived here or at a group, or found no handler at a start.
+---| "gap" # (origin, missed) Events of the node `origin` never arrived here or at a group, or found no handler while the script started.
 ---| "dropped" # (peer, count, err) Events were given up. `peer` is nil only for `no_peer`; `peer.name` is nil until the peer has answered.
 ---| "error" # (err) A handler or task raised an error, or another node was refused. If nothing listens, it is logged.
 ---| "slow_handler" # (where, seconds) Lua code blocked the event loop longer than `handler_warning`.
@@ -283,7 +283,7 @@ function Node:settings() end
 ---| "joined" # () This node is a member.
 ---| "left" # () This node has left by `node:leave`.
 ---| "rejoining" # () This node was removed, and joins again.
----| "follower" # () This node is a follower, as each member is at its start: listen before the script first waits.
+---| "follower" # () This node is a follower. To get the initial event, listen before the script first waits.
 ---| "candidate" # () This node stands for election.
 ---| "leader" # () This node leads.
 ---| "state_changed" # (new, old) The result of `node:role` has changed.
@@ -305,12 +305,12 @@ function Node:settings() end
 
 ---`node.events`. `joined` and the events listed after it occur only in a cluster.
 ---
----A `gap` normally arrives in the place of the missed events. It can come after later events if the missed ones could still arrive over
+---A `gap` normally fires before the events that follow the missed ones. It can fire later if the missed events could still arrive over
 ---another path, or if no node has reported their loss.
 ---@class holt.NodeEvents: holt.Emitter
 local NodeEvents = {}
 
----Run `f` at each such event.
+---Run `f` at each event `name`.
 ---@param name holt.NodeEvent
 ---@param f function
 ---@return self
@@ -359,7 +359,7 @@ local Peer = {}
 ---| "dropped" # (count, err) Events for this peer were given up.
 ---| "close" # () The peer is closed, and does not reconnect.
 
----Run `f` at each such event.
+---Run `f` at each event `name`.
 ---@param name holt.PeerEvent
 ---@param f function
 ---@return holt.Peer self
@@ -396,7 +396,7 @@ function Peer:status() end
 ---@class holt.Emitter
 local Emitter = {}
 
----Run `f` at each such event.
+---Run `f` at each event `name`.
 ---@param name string
 ---@param f function
 ---@return self
@@ -477,9 +477,9 @@ function Emitter:miss(missed) end
 ---@field resumed? string At a node that has subscribed to events: `"yes"`, or the reason that `node:resumed` gives.
 ---@field listen string[] The addresses at which it listens.
 ---@field advertise string[] The addresses that it advertises.
----Its links, each with the fields of [`peer:status()`](#peerstatus). A member's clients are not among them. Three more fields can appear.
----`problem` says why a link is down. `removed` is true if the link is down and the peer has left the cluster. `place` is the connection's
----remote address, if the peer has come back from another IP address than this node connected to.
+---Its links, each with the fields of [`peer:status()`](#peerstatus). A member's clients are not among them.
+---`problem` says why a link is down. `removed` is true if the link is down and the peer has left the cluster. `place` is the peer's new
+---address, if it has reconnected from an IP address other than the one this node connected to.
 ---@field peers table[]
 ---@field slow { name: string, lag: number }[] The receivers that hold up its events, and by how many seconds.
 ---@field groups { name: string, patterns: string[] }[] The queue groups of its handlers.
@@ -499,7 +499,7 @@ function Emitter:miss(missed) end
 ---@field copies holt.CopyStatus[] A client's offline copies of maps.
 ---@field journals table[] For each open journal, its `name`, the fields of `log:stats()`, `stall_count` and `stall_backlog`.
 ---@field outboxes? holt.OutboxStatus[] The outboxes that the node knows of.
----At a member, while [a journal's group](../use/journal-signals.md) holds a workflow's timeouts, or has delayed one by a minute:
+---At a member, while [a journal's group](../use/journal-signals.md) suspends a workflow's timeouts, or has delayed one by a minute:
 ---`workflow`, `journal`, `group`, `is_restored` and `delay`.
 ---@field held_timeouts? table[]
 ---One item for each `map:own` of this node. `map` is the map's name, and `keys` the number of keys that this node owns. If owners are

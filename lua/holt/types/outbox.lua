@@ -26,12 +26,12 @@ function Node:outbox(db, options) end
 ---@field is_relaying boolean Whether this node is the relay. Only the relay has `lag` and the counts of rows that are set aside.
 ---@field relayed integer Rows that this handle has relayed.
 ---@field lag? number Seconds: the age of the oldest row that the relay has not reached, or the time since it last read the table.
----@field waiting? integer Signals that wait for their run or for room in its inbox, and repeated starts that wait for their id.
+---@field waiting? integer Signals that wait for their run or for room in its inbox, and replayed starts whose id is still taken.
 ---@field oldest_waiting? number Seconds for which the oldest of them has waited.
 ---@field failed? integer Rows that cannot be relayed as they are.
 ---@field blocked? integer Rows behind a waiting or failed row of their run or key.
 ---@field problem? string Why nothing is relayed.
----@field problem_code? string The code of that error: `compacted` if the database lacks rows, or has those of a former cluster.
+---@field problem_code? string The code of that error: `compacted` if the database lacks rows, or has rows that another cluster relayed.
 
 ---What `node:outbox` returns.
 ---@class holt.Outbox

@@ -7,12 +7,13 @@ local Node = {}
 
 ---@class holt.ScheduleOptions
 ---@field id? string The schedule's name, the same on every member. In a cluster, each schedule needs a unique one.
----@field interval? integer Seconds between two runs, instead of the text.
+---@field interval? integer Seconds between two runs, instead of cron fields.
 ---@field leader? boolean Only the leader runs it. Default: the first member that claims the due time.
----@field zone? string The time zone of the text: a name such as "Europe/Berlin", "local", or "utc", the default.
+---@field zone? string The time zone of the cron fields: a name such as "Europe/Berlin", "local", or "utc", the default.
 ---@field missed? "skip"|"once"|"all" What to do about due times at which no member ran. Default "skip".
 ---@field limit? integer With `missed = "all"`: how many of the newest missed times are run. Default 100.
----@field retry? boolean|number Repeat a run that raised an error, or whose node has been dead for this many seconds; true means 30.
+---Repeat a run that raised an error, or whose node died. The value is how many seconds the node must be dead; true means 30.
+---@field retry? boolean|number
 
 ---Run `f(due)` once for each due time in the whole cluster: `node:every("0 3 * * *", { id = "nightly" }, f)`.
 ---A run starts only when the previous one has ended.

@@ -13,7 +13,7 @@ local Txn = {}
 ---@field keep? number Seconds for which an ended run keeps its result and its id. Default 86400.
 ---@field archive? string|holt.Queue This queue gets each ended run and round as a job, whose body is an `ArchivedRun`.
 ---@field workers? integer Runs that this node works on at once. Waiting runs do not count. Default 16.
----@field strict? boolean Code that skips an attempted step has a replay mismatch. With false it only gets a warning. Default true.
+---@field strict? boolean Skipping a step that has started is a replay mismatch. With false it is only a warning. Default true.
 ---@field attempts? integer Failed attempts of a step until the run is stuck. Default: no limit.
 ---@field backoff? number|{ min?: number, max?: number } As for a queue.
 ---@field visibility? number As for a queue.
@@ -46,14 +46,14 @@ function Node:workflows(options) end
 ---@field delay? number As for `queue:put`.
 ---@field at? number As for `queue:put`.
 ---@field priority? integer As for `queue:put`.
----@field key? string Runs of one key run one after the other. A stuck run lets the next begin, unless it waits for compatible code.
+---@field key? string Runs of one key run one after the other. A stuck run blocks the next only while it waits for compatible code.
 ---@field tenant? string As for `queue:put`. Children and jobs inherit it.
 ---@field key_seed? string The run's idempotency keys derive from this text and the workflow's name, instead of its id and start time.
 ---@field timeout? number Seconds to wait for the cluster.
 
 ---@class holt.SignalOptions
 ---@field id? string A signal is dropped if one of the run's last 100 signals had this id, so sending it again is safe.
----@field entry? holt.Entry In a group's batch: the entry from whose `time` the signal counts. By default the oldest.
+---@field entry? holt.Entry In a journal's batch: the entry whose `time` is the signal's time. By default the oldest.
 ---@field timeout? number Seconds to wait for the cluster.
 
 ---@alias holt.RunState "running"|"waiting"|"stuck"|"done"|"failed"|"canceled"
@@ -105,7 +105,7 @@ function Node:workflows(options) end
 ---@field state? "open"|"running"|"waiting"|"stuck"|"failing" Only the runs in this state.
 
 ---@class holt.RetryOptions
----@field skip? string The name of a removed step to skip, or of a stuck wait to time out. A selection retries only runs with that record.
+---@field skip? string The name of a removed step to skip, or of a stuck wait to time out. A filter then matches only runs that have it.
 ---@field timeout? number Seconds to wait for the cluster, for each run.
 
 ---@class holt.RetrySelection: holt.RetryOptions
@@ -140,7 +140,8 @@ function Node:workflows(options) end
 ---@field worker? string The node of its last attempt.
 
 ---@class holt.RunPhase
----@field state "queued"|"working"|"backoff"|"stuck"|"retrying" `queued` waits for a worker. `retrying` sums up all but 5 failed attempts.
+---`queued` waits for a worker. Five failed attempts are listed, and `retrying` sums up the rest.
+---@field state "queued"|"working"|"backoff"|"stuck"|"retrying"
 ---@field step? string
 ---@field began number
 ---@field ended? number
@@ -192,14 +193,14 @@ function Workflow:start(id, input, options) end
 ---@return holt.Error? err not_found, too_large, limit, full, no_quorum, unknown, timeout, closed
 function Workflow:signal(id, name, value, options) end
 
----Tell a run to compensate and end. False if already ended. With a selection instead of the id, returns how many runs it canceled.
+---Tell a run to compensate and end. False if already ended. With a filter table instead of the id, returns how many runs it canceled.
 ---@param id string|holt.CancelSelection
 ---@param options? holt.CancelOptions
 ---@return boolean|integer|nil
 ---@return holt.Error? err not_found, no_quorum, unknown, timeout, closed
 function Workflow:cancel(id, options) end
 
----Resume one stuck run, a selection of runs, or by default all stuck runs. Returns how many.
+---Resume one stuck run, the runs that match a filter table, or by default all stuck runs. Returns how many.
 ---@param id? string|holt.RetrySelection
 ---@param options? holt.RetryOptions
 ---@return integer|nil
@@ -288,7 +289,7 @@ function Workflow:close(options) end
 ---@param workflow holt.Workflow
 ---@param id string
 ---@param input? any
----@param options? holt.StartOptions|{ entry?: holt.Entry } `entry`: in a journal's batch, the entry from which the run's keys derive.
+---@param options? holt.StartOptions|{ entry?: holt.Entry } `entry`: in a journal's batch, the source of the idempotency keys.
 ---@return boolean
 function Txn:start(workflow, id, input, options) end
 
@@ -367,7 +368,7 @@ local Run = {}
 ---@field key string An idempotency key of 32 hex digits. It is the same for each attempt, and differs between steps, rounds and runs.
 ---@field attempt integer Counts from 1, and again from 1 after `workflow:retry`.
 
----Run `f(step)` at least once, record what it returns, and return that. An error, `nil, err` or a failed response causes a retry.
+---Run `f(step)` at least once, record what it returns, and return that. An error, `nil, err` or a failed HTTP response causes a retry.
 ---@param name string
 ---@param options? holt.StepOptions
 ---@param f fun(step: holt.Step): ...
@@ -420,8 +421,9 @@ function Run:start(name, workflow, input, options) end
 ---@return holt.Branch
 function Run:put(name, queue, body, options) end
 
----Wait for a child or a job. Returns its result (`true` for none), or `nil` and why it failed. With a table, waits for all, and returns
----their results under the same keys, or `nil` and the first error. Errors are ordered by numeric key, and then by branch name.
+---Wait for a child or a job. Returns its result (`true` for none), or `nil` and why it failed. Given a table of branches, waits for all,
+---and returns their results under the same keys. If any failed, returns `nil` and the first error, ordered by numeric key and then by
+---branch name.
 ---@param branches holt.Branch|table<any, holt.Branch>
 ---@param options? holt.JoinOptions
 ---@return any result
@@ -446,7 +448,7 @@ function Run:job(name, queue, body, options) end
 ---@return string? why
 function Run:each(name, target, items, options) end
 
----Whether the run has a record with this name. A replay sees all records, also those of calls that it has not reached yet.
+---Whether the run has recorded a call with this name. A replay sees all records, also those of calls that it has not reached yet.
 ---@param name string
 ---@return boolean
 function Run:has(name) end
