@@ -28,7 +28,8 @@ async function handle(job) {
 
 async function jobs() {
   const [queue, timed, order] = [client.queue("traced"), client.queue("timed"), client.workflow("awaited")];
-  const workers = await asCaller(900, () => [queue.work(handle, { workers: 4 }), timed.work(handle, { timeout: 0.3, drain: 0 })]);
+  const timedOptions = { workers: 2, timeout: 0.3, drain: 0 }; // A worker stops if handlers that hang have all its places.
+  const workers = await asCaller(900, () => [queue.work(handle, { workers: 4 }), timed.work(handle, timedOptions)]);
   const outcomes = {};
   async function follow(from, id) {
     outcomes[id] = await from.result(id, { wait: 600 }).catch((error) => error.code);

@@ -74,7 +74,8 @@ async def jobs():
     queue, timed, order = client.queue("traced"), client.queue("timed"), client.workflow("awaited")
     handler, outcomes = handle_later if is_async else handle, {}
     with as_caller(900):
-        workers = [queue.work(handler, workers=4), timed.work(handler, timeout=0.3, drain=0)]
+        # A worker stops if handlers that hang have all its places.
+        workers = [queue.work(handler, workers=4), timed.work(handler, workers=2, timeout=0.3, drain=0)]
 
     async def follow(source, id):
         try:
