@@ -74,34 +74,57 @@ The field `operation` of an [audit line](../run/audit.md) has one of these names
 - Audited if a `holt` command or the header `Holt-Audit: 1` asks for the write: %s.]],
 
   control = [[
-A running node answers the commands of `holt`, and other programs, at a Unix socket. The socket is in `$XDG_RUNTIME_DIR/holt` or
-`/tmp/holt-UID`, which only the node's user and root can enter. Commands search both directories, and also find the user's nodes that run
-with another `XDG_RUNTIME_DIR` or `TMPDIR`. `--control PATH` sets another path, which must be one where no other user can replace the
-socket. A removed socket is created again within two seconds.
+Each node listens at a Unix socket, through which `holt` commands and your own programs control it. The socket of the node `n1` is
+`n1.sock`, in `$XDG_RUNTIME_DIR/holt` or else in `/tmp/holt-UID`. Only the node's user and root can enter these directories.
 
-Each request and each answer is a JSON object on one line:
+Each request and each answer is one line of JSON. `op` names the operation:
 
     {"id": 1, "op": "call", "subject": "add", "value": [1, 2]}
     {"id": 1, "ok": true, "value": [3]}
 
-After a failure `ok` is false, and `error` has a [`code`](errors.md) and a `message`. Answers can arrive in any order, and
-repeat the `id` of their request.
+Answers can arrive in any order, so each repeats the `id` of its request. `value` is what the operation *gives*. After a failure `ok` is
+false, and `error` has a [`code`](errors.md) and a `message`.
+
+- `--control PATH` moves the socket. Choose a directory in which no other user can replace it.
+- Commands also find your nodes that run with another `XDG_RUNTIME_DIR` or `TMPDIR`.
+- The node recreates a removed socket within two seconds.
 
 ## Requests
 
-These are the values of `op`, with their further fields. The operations of [the API](../use/api.md) are values of `op`, too. The field `own`
-selects the socket's own node instead of the newest node of the process.]],
+For maps, jobs and workflows, set `op` to the name of an [operation of the API](api-operations.md), such as `map_get`. The socket adds
+the ops below.
+
+If a process has several nodes, the newest one answers. With `"own": true`, the socket's node answers instead. The API's operations
+take `own` too.]],
 
   objects = [[
+### Checks of emit
+
+With `own`, `emit` also fails with `no_peer` if the node has no peer, and with `denied` if its certificate forbids the subject. A forbidden
+event is emitted anyway if a local handler, a bridge or a link without TLS can receive it.
+
+With `check_listeners`, `emit` gives two flags:
+
+- `is_unheard`: the node knows that nobody listens.
+- `is_denied` (needs `own`): the event was emitted although it is forbidden.
+
 ## Shared objects
 
-With the op `object`, the field `method` names one of these methods. All take `timeout`. With `is_local`, a read does not ask the other
-members. `job` is the id or the number of a job; `id64` is its id in base64. Keys, values and bodies also have an
-[exact form](../use/api.md#exact-values).
+`holt` commands reach shared objects through the op `object`. Its `method` is the action, and `name` is the object:
+
+    {"id": 2, "op": "object", "method": "get", "name": "conf", "key": "mode"}
+    {"id": 2, "ok": true, "value": {"found": true, "value": "fast"}}
+
+Every method takes `timeout`. Reads take `is_local`, to answer without asking other members. `job` is a job's id or number; `id64`, the id
+in base64, can replace it. Keys, values and bodies also have an [exact form](../use/api.md#exact-values).
 ]],
 
   api_methods = [[
-These methods run the [operation of the API](api-operations.md) of the same name, with its fields and its answer: %s.
+### Methods that the API also has
+
+Names in parentheses are aliases that older commands send.
+
+These methods have the name, fields and answer of an [operation of the API](api-operations.md): %s.
 
 These methods run an operation of another name:
 ]],
@@ -109,7 +132,22 @@ These methods run an operation of another name:
   sessions = [[
 ## Prompts
 
-With the op `session`, `method` names one of these methods. A session ends with its connection.
+The op `session` drives a REPL. A session lasts as long as its connection. It queues its output as *items*, which the method `next` fetches:
+
+    {"id": 3, "op": "session", "method": "run", "code": "1+1"}
+    {"id": 3, "ok": true, "value": true}
+    {"id": 4, "op": "session", "method": "next"}
+    {"id": 4, "ok": true, "value": [{"type": "done", "lines": ["2"]}]}
+
+An item's `type` is:
+
+- `print`: the code printed `text`.
+- `done`: the code ended, with its results in `lines` or its error in `failed`.
+- `event`, `change`: from `watch`.
+- `missed`: `count` items overflowed the queue.
+
+With `"form": {"is_json": true}`, items have JSON `values` instead of text `lines`.
+The methods are:
 ]],
 
   index = [[

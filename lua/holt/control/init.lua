@@ -82,9 +82,9 @@ local function reload_audited(context, peer, chunk)
   return result
 end
 
----Run Lua code, an expression or statements. Gives a list of its results. The code sees the script's globals, `node` and `holt`.
----With `exact`, results that JSON would change come as `{ exact = text }`, which the test kit reads.
----A member first waits until it has all acknowledged writes, unless the request has `at_once`.
+---Run Lua code, which sees `node`, `holt` and the script's globals. Gives a list of results. A member first catches up with the
+---cluster's acknowledged writes; `at_once` skips that. With `exact`, for the test kit, results that JSON would change come as
+---`{"exact": text}`.
 ---@param request { code: string, exact?: boolean, at_once?: boolean }
 function operations.eval(context, request, peer)
   if type(request.code) ~= "string" then
@@ -111,8 +111,8 @@ function operations.eval(context, request, peer)
   return prompt.call(chunk)
 end
 
----What `holt status --json` shows, including the process's `pid`. `start_finished` is true once the script's top level has returned or has
----called `holt.started()`. `started` is true then too, or once `start_timeout` has passed.
+---Gives [NodeStatus](node.md#nodestatus), `pid`, and two flags. `start_finished`: the script's top level has returned or called
+---`holt.started()`. `started`: the start has finished, or `start_timeout` has passed.
 function operations.status(context)
   local node = context.nodes[#context.nodes]
   local status = node and node:status() or {}
@@ -123,7 +123,7 @@ function operations.status(context)
   return status
 end
 
----The clients that are linked to this member: `name`, `address`, and the figures of each link.
+---List this member's clients, each with `name`, `address`, and [its link's counters](node.md#peerstatus).
 function operations.clients(context)
   local node = context.nodes[#context.nodes] or error(errors.new("not_found", "the script has made no node yet"), 0)
   return require("holt.link.clients")(node)
@@ -148,10 +148,7 @@ local function may_be_heard(node, subject)
   return rawget(node, "emit") ~= nil or node.backend.may_be_heard(node, tostring(subject))
 end
 
----Emit an event. `packed` overrides `args` with the exact arguments, as MessagePack in base64. With `own`, the request fails with `no_peer`
----if the node has no peer, and with `denied` if the node's certificate stops the event. With `check_listeners`, the answer has `is_unheard`
----(the node knows that the event has no listener) and, with `own`, `is_denied` (the certificate forbids the subject, but the event can
----arrive in another way).
+---Emit an event with `args`, or with `packed`: the exact arguments, as MessagePack in base64. See [below](#checks-of-emit).
 ---@param request { subject: string, args?: any[], packed?: string, own?: boolean, check_listeners?: boolean }
 function operations.emit(context, request, peer)
   local node = node_of(context, request, peer)
@@ -192,14 +189,14 @@ function operations.why(context, request, peer)
   return require("holt.monitor.inspect").why(node_of(context, request, peer), request.event, (request.timeout or 5) / 2)
 end
 
----A prompt: code that runs, what it prints, and events that are watched.
+---See [Prompts](#prompts).
 ---@param request { method: string }
 function operations.session(_, request, peer)
   return require("holt.control.session").answer(peer, request)
 end
 
----Read and write shared objects, and change the members of the cluster. With `needs_caller`, closing your side of the connection withdraws
----a waiting `pop`, or a change of the cluster that has not begun.
+---See [Shared objects](#shared-objects). With `needs_caller`, closing your side of the connection cancels a waiting `pop`, or a cluster
+---change that has not started.
 ---@param request { method: string, name?: string, timeout?: number, needs_caller?: boolean }
 function operations.object(context, request, peer)
   local api = require("holt.api")
@@ -225,9 +222,9 @@ function operations.stop(context, _, peer)
   return true
 end
 
----Lets `holt up` stop several nodes in step. Send "prepare" first. The node's shutdown then pauses after the steps "work" and "hooks",
----until you request the next step or `timeout` seconds pass. The answer is true, and comes when the step has finished, or at once for
----"exit". "prepare" answers "stopping" if the shutdown has already begun.
+---Lets `holt up` stop several nodes together. After "prepare", a shutdown pauses twice: when work has finished ("work"), and when the hooks
+---have run ("hooks"). It continues when you request the next step, or after `timeout` seconds. Gives true when the step has finished, or at
+---once for "exit". "prepare" gives "stopping" if the shutdown has already started.
 ---@param request { step: "prepare"|"work"|"hooks"|"exit", timeout: number }
 function operations.stop_step(_, request)
   if not lockstep.STEPS[request.step] or type(request.timeout) ~= "number" then

@@ -238,7 +238,7 @@ local function done(self, code, chunk_name, ok, ...)
   return item
 end
 
----Begin to run Lua code. Fetch its output, and finally its results, with `next`.
+---Start Lua code, which error messages call `chunk`.
 ---@param request { code: string, chunk?: string, form?: table }
 function Session:run(request)
   local code, chunk_name = request.code, request.chunk or "prompt"
@@ -274,7 +274,7 @@ function Session:run(request)
   return true
 end
 
----End the code that runs. False if there is none.
+---Cancel the running code. Gives false if there is none.
 function Session:cancel()
   if not self.task then
     return false
@@ -286,7 +286,7 @@ function Session:cancel()
   return true
 end
 
----The items since the last `next`. Waits for one, at most `wait` seconds.
+---Take the queued items, waiting up to `wait` seconds for one.
 ---@param request { wait?: number }
 function Session:next(request)
   if #self.items == 0 then
@@ -300,14 +300,14 @@ function Session:next(request)
   return items
 end
 
----Words that can follow a text at the prompt.
+---Give the tab completions for `line`.
 ---@param request { line: string }
 function Session:complete(request)
   return require("holt.control.complete").words(self.environment, self.kept, self.peer.node, tostring(request.line or ""))
 end
 
----Watch events of a pattern, or changes of a shared object. Fetch them with `next`. The request waits up to `flush` seconds until other
----nodes know the pattern.
+---Watch the shared object `name`, or else the events that match `name`. Waits up to `flush` seconds until other nodes know the
+---subscription.
 ---@param request { name: string, only?: "events"|"object", form?: table, flush?: number }
 function Session:watch(request)
   self.form = request.form or {}

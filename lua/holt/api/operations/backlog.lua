@@ -359,7 +359,8 @@ return {
   object_queue_purge = {
     method = "queue_purge", verb = "queue purge QUEUE", rights = { name = "write" }, errors = { "not_found" },
     audit = "always",
-    summary = "Remove everything from a queue. Gives how many items it held, with leased ones.",
+    summary = "Empty a queue. Gives the number of items, including leased ones. `with_workflow` gives `count`, and a `workflow` that "
+      .. "had jobs there.",
     request = schema.object({ name = NAME,
       with_workflow = schema.boolean("Answer with `count`, and a `workflow` that has put one of the first 1,000 jobs.") }, "name"),
     answer = {},
@@ -375,7 +376,7 @@ return {
   object_queue_pause = {
     method = "queue_pause", verb = "queue pause QUEUE", rights = { name = "write", counted = "read" }, errors = { "not_found" },
     audit = pause_entry, audit_names = { "queue_pause", "queue_resume" },
-    summary = "Pause a queue: no job can be reserved. With `is_over` resume it.",
+    summary = "Pause a queue: no job can be reserved. `is_over` resumes it. `with_counts` gives its counts.",
     request = schema.object({ name = NAME, is_over = schema.boolean(""),
       with_counts = schema.boolean("Answer with the counts, if the caller may read them.") }, "name"), answer = {},
     run = function(call, request)

@@ -140,7 +140,7 @@ return {
   object_lift_hold = {
     method = "lift_hold", is_remote = true, rights = {}, errors = { "wrong_version" },
     audit = "always", uncertain = UNCONFIRMED,
-    summary = "Lift the hold of `--hold-version`: the members agree on the newest version.",
+    summary = "Unpin the version that `--hold-version` pinned: the members agree on the newest version.",
     request = schema.object({}), answer = schema.object({ version = schema.integer("") }),
     run = function(call)
       local node = member_for(call, "holt member lift-hold")
@@ -180,7 +180,7 @@ return {
   object_transfer = {
     method = "transfer", rights = {}, errors = { "not_found" },
     audit = transfer_entry, audit_names = { "accept_lost", "backup", "export", "import" },
-    summary = "Parts of objects and of the whole state, for `holt export`, `import` and `backup`. Another version of holt can change it.",
+    summary = "Internal to `holt export`, `import` and `backup`; not stable.",
     request = schema.object({}), answer = {},
     run = function(call, request)
       request.action = action_of(call.node, request)

@@ -86,7 +86,7 @@ return {
   journal_release = {
     method = "journal_release", verb = "journal release JOURNAL", rights = { places = "write" },
     audit = "always",
-    summary = "After a restore, release the workflow timeouts that the journal's consumer groups hold back.",
+    summary = "After a restore, resume the workflow timeouts that the journal's groups have suspended, as `log:release` does.",
     request = schema.object({ name = NAME, forget = schema.boolean("No wait asks these groups, until their next signal.") }, "name"),
     answer = schema.object({ workflows = schema.list("Those that the groups have signaled.", schema.text("")) }, "workflows"),
     run = function(call, request)

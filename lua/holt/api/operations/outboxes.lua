@@ -17,7 +17,8 @@ return {
   outbox_list = {
     method = "outboxes", verb = "outbox list", rights = { outbox = "read" },
     audit = "never",
-    summary = "The outboxes: the node that is the `relay`, its `position` and `problem`, the rows that are set aside, and the workflows.",
+    summary = "List the outboxes, each with `relay` (the node that reads its rows), `position`, `problem`, counts of rows set aside, "
+      .. "and `feeds` (its workflows).",
     request = schema.object({}),
     answer = schema.list("In the order of their names.", schema.object({
       name = schema.text(""), relay = schema.text("Absent if no node relays it."), position = schema.integer("The last row that was read."),
@@ -32,7 +33,8 @@ return {
   outbox_release = {
     method = "outbox_release", verb = "outbox release [OUTBOX]", rights = { outbox = "write" }, errors = { "not_found" },
     audit = "always",
-    summary = "Release the workflows that an outbox feeds, although its relay has not caught up. Overdue waits then time out.",
+    summary = "Let the overdue waits of an outbox's workflows time out, although its relay has not caught up. With `forget`, timeouts "
+      .. "ignore the outbox until its next row for them.",
     request = schema.object({ outbox = OUTBOX, forget = schema.boolean("Do not hold them again, until a row is relayed to them.") }),
     answer = schema.object({ workflows = schema.list("", schema.text("")) }, "workflows"),
     run = function(call, request)
@@ -44,7 +46,8 @@ return {
   outbox_resume = {
     method = "outbox_resume", verb = "outbox resume [OUTBOX]", rights = { outbox = "write" }, errors = { "not_found" },
     audit = "always",
-    summary = "Resume a relay that stopped because its database lacks rows, or has rows that a former cluster relayed.",
+    summary = "Resume an outbox that stopped because its database lacks rows, or has rows that a former cluster relayed. `again` relays "
+      .. "those rows again.",
     request = schema.object({ outbox = OUTBOX, again = schema.boolean("In a new cluster: relay the rows of the former one again.") }),
     answer = schema.object({
       was_stopped = schema.boolean(""),

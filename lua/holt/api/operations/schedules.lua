@@ -31,7 +31,8 @@ return {
   schedule_list = {
     method = "schedules", verb = "schedules", rights = { schedules = "read" },
     audit = "never",
-    summary = "The schedules: `id`, `plan`, the `last` due time that a `node` claimed, the `next` one, and since when they are `missed`.",
+    summary = "List the schedules, each with `id`, `plan`, `last` (due time), `node` (which claimed it), `next` and `missed` (since "
+      .. "when).",
     request = schema.object({ stale = schema.STALE }),
     answer = schema.list("In the order of their ids.", schema.object({
       id = schema.bytes(""), plan = schema.text("Its text and zone, or its interval."), last = time("The due time that was claimed last."),
