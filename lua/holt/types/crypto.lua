@@ -11,7 +11,7 @@ local holt = {}
 ---SHA-1 is broken as a digest; use it only where a protocol asks for it.
 ---@alias holt.HashAlgorithm "sha256"|"sha384"|"sha512"|"sha224"|"sha1"
 
----Digests, signatures and random bytes.
+---Digests, signatures and random bytes. A `text` can be binary. Without `encoding`, results are raw bytes.
 ---@class holt.Crypto
 local crypto = {}
 
@@ -53,7 +53,7 @@ function crypto.hmac(algorithm, key, text, encoding) end
 function crypto.equal(a, b) end
 
 ---A string of unpredictable bytes, for keys and tokens. In a simulation they follow the seed.
----@param count integer Up to 16 MiB.
+---@param count integer Bytes before encoding, up to 16 MiB.
 ---@param encoding? holt.Encoding
 ---@return string bytes
 function crypto.random(count, encoding) end
@@ -154,13 +154,13 @@ function time.now() end
 ---@return string text
 function time.format(seconds, options) end
 
----Read a time with `Z` or an offset, or PostgreSQL's `timestamptz`. A leap second counts as the second after it. The number keeps
+---Read a time with `Z` or an offset, or PostgreSQL's `timestamptz`. A leap second counts as the second after it. The result keeps
 ---microseconds until the year 2242.
 ---
 --- - Besides RFC 3339 it takes `t` and `z`, a space for `T` or before the offset, a comma before the fraction, `+0200` and `+02`.
 --- - From PostgreSQL it takes offsets with seconds, `BC`, years above 9999, and `infinity` and `-infinity` as `math.huge` and its negative.
---- - In the styles `SQL`, `Postgres` and `German` it refuses ambiguous dates (`02/03/2030`) and zones (`CST`, `IST`, `PST`). A common zone
----   name means its usual offset, even if a `TimeZone` such as `UTC+3` has redefined the name.
+--- - In PostgreSQL's `DateStyle`s `SQL`, `Postgres` and `German` it refuses ambiguous dates (`02/03/2030`) and zones (`CST`, `IST`, `PST`).
+---   It reads `UTC` and other common names with their usual offsets, even if the server's `TimeZone` is `UTC+3`.
 ---@param text string
 ---@return number|nil seconds Since 1970; an integer if the text has no fraction.
 ---@return holt.Error? err codec

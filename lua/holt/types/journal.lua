@@ -10,10 +10,10 @@
 ---@field authors? string[] Accept only entries of this node and these: node names (with TLS keys), or `log.id`s. Default: all.
 ---@field timeout? number Seconds that this call waits for a compaction, a stalled disk, or another program's lock.
 ---@field fetch? boolean `false`: send entries to other replicas, and receive none. Default true.
----When to [delete old entries](../use/journal-storage.md). `time` (seconds), `entries` and `bytes` are limits: the oldest entries beyond a
----limit are deleted, even if unread. `confirmed_by` names the nodes that must store an entry before it is deleted; `{ majority = true }`
----means a majority of the cluster's voters. With `confirmed_by` and no limit, a confirmed entry is deleted once this node's cursors and
----groups have passed it.
+---When to delete old entries; `time` is in seconds. See docs/use/journal-storage.md#retention: `time`, `entries` and `bytes` are limits:
+---the oldest entries beyond a limit are deleted, even if unread. `confirmed_by` names the nodes that must store an entry before it is
+---deleted; `{ majority = true }` means a majority of the cluster's voters. With `confirmed_by` and no limit, a confirmed entry is deleted
+---once this node's cursors and groups have passed it.
 ---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[]|{ majority: boolean } }
 ---The largest entry that this node emits, including up to 5 KiB of metadata. At most 4 MiB.
 ---@field max_entry_bytes? integer Default 1 MiB.
@@ -43,11 +43,12 @@
 
 ---@class holt.HandlerOptions
 ---@field cursor? string Resume at this named cursor. It moves when the handler has returned.
----@field group? string Run on one member of the cluster at a time, and keep the offset in the cluster. Not with `cursor`.
----@field from? "start"|"now"|string|integer|table Where a new cursor or group begins. Default "start"; "now" without cursor or group.
+---@field group? string Run on one member of the cluster at a time, and keep the position in the cluster. Not with `cursor`.
+---@field from? "start"|"now"|string|integer|table Where to begin. A new cursor or group defaults to "start", other handlers to "now".
 ---@field key? string Only entries with this key.
 ---@field batch? integer Call `f(messages, entries)` with two lists of up to this many entries, at most 1,000.
----@field retries? integer How often a failed handler runs again. Default: no limit with a cursor, a group or `retry_returned`, else 0.
+---How often a failed handler runs again.
+---@field retries? integer Default: unlimited if you pass `cursor`, `group` or `retry_returned`, else 0.
 ---@field dead? holt.Queue|holt.Log Store a [dead letter](../use/journal.md#poison-messages) there for each entry that is given up.
 ---Retry a returned failure like a raised error, instead of logging it. On by default with a cursor, a group or `batch`.
 ---@field retry_returned? boolean
@@ -61,7 +62,7 @@
 ---@field node string Name of the author's node.
 ---@field horizon integer Entries up to this number are gone; 0: none.
 ---@field forked boolean The author wrote two entries of one number. `sequence` and `hash` are of the longest branch.
----@field proof? { [integer]: string, sequence: integer } Hashes of two such entries.
+---@field proof? { [integer]: string, sequence: integer } The hashes of two such entries, and their `sequence`.
 ---@field self boolean This node is the author.
 
 ---A cursor or group that waits at an entry which it cannot read.
@@ -75,7 +76,7 @@
 ---@field id string The same as `log.id`.
 ---@field first integer Position of the oldest entry.
 ---@field next integer Position of the next entry.
----Your kept events and holt's own entries: authors' starts, announcements and records of `keep`. A `key` adds nothing.
+---Stored entries, including holt's own: authors' starts, announcements and records of `keep`. Keys are not counted.
 ---@field entries integer
 ---@field bytes integer The disk space of all journals in the data directory.
 ---@field bytes_free integer The unused part, which `log:compact()` returns to the disk.
@@ -83,13 +84,13 @@
 ---@field received integer
 ---@field duplicates integer
 ---@field refused integer Forged, altered or malformed.
----@field penned integer Blocks of entries that wait for earlier ones.
----@field pen_evicted integer Blocks dropped because too many waited.
----@field branches_refused integer Blocks refused because their author has too many branches.
----@field forks integer
+---@field penned integer Received batches of entries that wait for earlier entries.
+---@field pen_evicted integer Batches dropped because too many waited.
+---@field branches_refused integer Batches refused because their author has forked too often.
+---@field forks integer See the event `forked`.
 ---@field damaged integer Entries found damaged.
 ---@field stalls? holt.JournalStall[] Only while a cursor or group waits at an entry.
----@field commits integer
+---@field commits integer Commits to the disk.
 ---@field unshared integer Kept entries that this node has emitted, at any start, and that no other replica has confirmed.
 ---@field dropped_unshared integer Entries of this node that `keep` dropped before another replica had confirmed them.
 ---@field holders integer The number of linked replicas.
@@ -101,7 +102,8 @@
 ---@field problem? string Why it cannot write.
 ---@field problem_code? string The code of that error, such as `disk_full`, `locked`, `stalled`, `io` or `corrupt`.
 
----What `node:journal` returns.
+---What `node:journal(name, options?)` returns: this node's *replica* of a journal. A *cursor* is a reading position saved at this node; a
+---*group* saves its position in the cluster.
 ---@class holt.Log
 ---@field name string
 ---@field node holt.Node
@@ -118,7 +120,7 @@ local Log = {}
 ---| "refused" # (node, err) Entries from this neighbour were forged, altered or malformed.
 ---| "forked" # (author, sequence, proof) An author wrote two entries of one number. Both are kept.
 ---| "truncated" # (author, sequence) Entries of this author up to this number were deleted, here or at the replicas.
----| "gap" # (gap) Unread entries are gone: positions `{ cursor, from, to }`, or `{ group, author, node, sequence, count, may_be_more }`.
+---| "gap" # (gap) Unread entries are gone: `{ cursor, from, to }`; for a group, `{ group, author, node, sequence, count, may_be_more }`.
 ---| "damaged" # (position) An entry is damaged on the disk. Linked replicas resend it.
 ---| "mended" # (position) A damaged entry is repaired.
 ---| "synced" # (node) This neighbour has all entries that are here.
@@ -138,7 +140,7 @@ function JournalEvents:on(name, f) end
 ---Write an entry. Returns its hash when it is on the disk. For a repeated `id`, returns the earlier entry's hash and `true`. See
 ---docs/use/journal.md#append-entries: After an error with `err.hash` the entry is on this disk, but too few other replicas have it. With
 ---`err.may_have_run` and no `err.hash`, its outcome is unknown.
----@param name string The name of the message.
+---@param name string With a schema, the message's type.
 ---@param message any
 ---@param options? holt.EmitOptions
 ---@return string|nil hash
@@ -193,15 +195,16 @@ function Log:cursor(name, where) end
 ---@return integer|holt.Error count The number of handlers and readers that were waiting there.
 function Log:skip(position) end
 
----Remove the offset of a group, after its handler is removed at every node. A later group of that name handles all entries again.
----@param name string The message, as in `log:on`.
+---Delete a group's saved position. First remove its handler at every node. A later group of that name handles all entries again.
+---@param name string As in the group's `log:on`, like `group` and `key`.
 ---@param options { group: string, key?: string, timeout?: number }
 ---@return boolean|nil was_there
 ---@return holt.Error? err locked, timeout, closed
 function Log:drop_place(name, options) end
 
 ---After a restore, resume the workflow timeouts that [this journal's groups have suspended](../use/journal-signals.md#after-a-restore).
----With `forget`, timeouts stop waiting for each group until it signals again. Use that after removing or renaming a group.
+---After removing or renaming a group, pass `forget`, or [timeouts wait for it
+---forever](../use/journal-signals.md#timeouts-wait-for-the-group).
 ---@param options? { forget?: boolean, timeout?: number }
 ---@return string[]|nil workflows Those that the groups have signaled.
 ---@return holt.Error? err no_quorum, unknown, denied, closed
@@ -277,7 +280,7 @@ function Reader:close() end
 ---@field author string Identifies one start of a node.
 ---@field sequence integer The entry's number among its author's entries. holt's own entries also take numbers.
 ---@field holder string The id of the author's data directory (`log.id`).
----@field node string Name of the author's node. It ends in `?` if the name is not `proven` and another data directory has used it too.
+---@field node string Name of the author's node. `?` is appended to an unproven name that several data directories have used.
 ---@field proven boolean A certificate of the cluster's authority vouches for `node`.
 ---@field time number Seconds since 1970, by the author's clock.
 ---@field position integer Position in this replica's journal; other replicas have another order.

@@ -106,11 +106,11 @@
 
 ---@alias holt.NotResumed "no_checkpoint"|"incomplete"|"no_witness"|"no_link"
 
----A node. `holt.node` makes it.
+---What [`holt.node(options)`](settings.md) returns. See also [its cluster methods](cluster.md).
 ---@class holt.Node
 ---@field name string The option `name`, or a random one.
 ---@field id string Random, and new for each node that is made.
----@field boot string New at each start.
+---@field boot string A second random id, by which peers recognise this start.
 ---@field app_data? table The option `app_data`.
 ---@field events holt.NodeEvents Events about this node.
 local Node = {}
@@ -122,22 +122,22 @@ local Node = {}
 ---@return holt.Error? err timeout, closed
 function Node:flush(options) end
 
----Whether this start [continues where the last one stopped](../use/reconnects.md#restart-a-listener). If so, each event that the previous
----start subscribed to is handled once or counted by a `gap`. If not, reload the state that you derive from events.
+---Whether the node [continues with the events where it stopped](../use/reconnects.md#restart-a-listener). If so, each subscribed event is
+---handled once or counted by a `gap`. If not, reload the state that you derive from events.
 ---
 ---It waits for the first link, and for a round trip through all hubs. A client, an unnamed node, and a node that neither listens nor
----connects get `false` at once. The answer never changes, unless its reason is `"no_link"`.
+---connects get `false` at once. Only the answer `"no_link"` can change later. Fails with `closed`.
 ---@param options? holt.Timeout Default timeout: 30.
 ---@return boolean|nil has_resumed
----@return holt.NotResumed|holt.Error|nil reason [Why not](../use/reconnects.md#why-a-start-has-not-resumed); after `nil`, `closed`.
+---@return holt.NotResumed|holt.Error|nil reason [The reason for `false`](../use/reconnects.md#why-a-start-has-not-resumed).
 function Node:resumed(options) end
 
 ---Send an event to all other nodes that listen to its subject. This node's handlers get it only with `own = true`. Waits while such a
 ---handler or a linked peer is busy. See docs/use/events.md#backpressure: If one (`err.node`) takes nothing for 30 s, the error is
 ---`stalled`, and the others got the event. For a client, a frozen peer and an own handler, that time is one second.
 ---
----A node without peers (disconnected ones count as peers) discards each event that no `own` handler gets, and counts it in
----`stats().no_peer`. If the node listens or connects, it also fires `dropped`.
+---An event needs a peer, even a disconnected one, or an `own` handler. Otherwise it is discarded and counted in `stats().no_peer`, and a
+---node that listens or connects fires `dropped`.
 ---@param subject string Words joined by dots: "order.new".
 ---@param ... any What the handlers get; nil is kept.
 ---@return true|nil ok
@@ -149,7 +149,7 @@ function Node:emit(subject, ...) end
 ---
 ---Handlers with the same `group` form a [queue group](../use/events.md#queue-groups): only one node handles each event. The emitting node
 ---is never chosen, except for events that its [bridge](../use/bridges.md) imports. A group saves no traffic: each node, except a client,
----receives all events, and decodes only those it handles.
+---receives all the group's events, and decodes only those it handles.
 ---
 ---With `own = true` the handler also gets the events that this node emits: later, in order, and as copies. `own` excludes `group`.
 ---@param pattern string A subject; `*` is any one word, `>` at the end one or more: `order.*`, `sensor.>`.
@@ -186,16 +186,16 @@ function Node:off(pattern, f) end
 ---`remote_error`, and this node an `error` event. Several nodes can serve one subject.
 ---@param subject string Without wildcards.
 ---@param f fun(request: any): ...
----@param options? { concurrency?: integer } By default any number of requests run at once.
+---@param options? { concurrency?: integer } `concurrency` is unlimited by default.
 ---@return holt.Service|nil service
 ---@return holt.Error? err exists, limit, closed
 function Node:serve(subject, f, options) end
 
----Ask the nearest node that serves the subject, and wait for what its handler returns. This node comes first; equally near nodes take
----turns. A second node is asked only if the request certainly did not reach the first. After an error, `err.node` names the node that was
----asked, and `err.may_have_run` says whether its handler has run or still can.
+---Ask the nearest node that serves the subject, this node first, and wait for what its handler returns. A second node is asked only if the
+---request certainly did not reach the first. See docs/use/events.md#calls: Equally near nodes take turns. After an error, `err.node` names
+---the node that was asked, and `err.may_have_run` says whether its handler has run or still can.
 ---
----With `wait`, a request that certainly has not run is retried for that many seconds, for example while no node serves the subject.
+---With `wait`, a request that certainly has not run is retried for that many seconds.
 ---@param subject string
 ---@param request? any One value; put several into a table.
 ---@param options? { timeout?: number, wait?: number } `timeout` bounds each attempt. Default: the node's `request_timeout`.
@@ -220,7 +220,7 @@ function Node:listen(address) end
 ---
 ---The log level `info` shows each link that goes up or down.
 ---@param address string
----@param options? { attempts?: integer } Give up after this many failures in a row. Default: never.
+---@param options? { attempts?: integer } `attempts` limits the failures in a row. Default: unlimited.
 ---@return holt.Peer|nil peer
 ---@return holt.Error? err bad_address, closed
 function Node:connect(address, options) end
@@ -234,7 +234,7 @@ function Node:disconnect() end
 ---Close the node gracefully: docs/run/reload.md. A second call closes at once. The error `unreachable` means that the node has closed with
 ---unacknowledged events. `err.undelivered` is their sum over all peers, and `dropped` reports them too.
 ---
----While the node closes, a raised `closed`, `unknown` or `no_quorum` does not count as a failure of the script.
+---While the node closes, raising the error `closed`, `unknown` or `no_quorum` does not fail the script.
 ---@param options? { timeout?: number } After this time the call returns, and the node continues to close.
 ---@return true|nil ok
 ---@return holt.Error? err unreachable, timeout
@@ -275,7 +275,7 @@ function Node:settings() end
 ---| "listening" # (address) The node accepts links at this address.
 ---| "peer_connected" # (peer) A link is up.
 ---| "peer_disconnected" # (peer, err) A link is down. This node reconnects if it made the connection.
----| "gap" # (origin, missed) Events of the node `origin` never arrived here or at a group, or found no handler while the script started.
+---| "gap" # (origin, missed) This node or its queue group lost events of `origin`, or they found no handler during startup.
 ---| "dropped" # (peer, count, err) Events were given up. `peer` is nil only for `no_peer`; `peer.name` is nil until the peer has answered.
 ---| "error" # (err) A handler or task raised an error, or another node was refused. If nothing listens, it is logged.
 ---| "slow_handler" # (where, seconds) Lua code blocked the event loop longer than `handler_warning`.
@@ -392,7 +392,8 @@ function Peer:close() end
 ---@return holt.Error? err closed
 function Peer:status() end
 
----Named events of an object, such as `node.events`. Each handler runs in a task of its own. An unknown name raises an error.
+---Named events of an object, such as `node.events`; unrelated to `node:emitter`. Each handler runs in a task of its own. An unknown name
+---raises an error.
 ---@class holt.Emitter
 local Emitter = {}
 
@@ -499,8 +500,8 @@ function Emitter:miss(missed) end
 ---@field copies holt.CopyStatus[] A client's offline copies of maps.
 ---@field journals table[] For each open journal, its `name`, the fields of `log:stats()`, `stall_count` and `stall_backlog`.
 ---@field outboxes? holt.OutboxStatus[] The outboxes that the node knows of.
----At a member, while [a journal's group](../use/journal-signals.md) suspends a workflow's timeouts, or has delayed one by a minute:
----`workflow`, `journal`, `group`, `is_restored` and `delay`.
+---At a member: the workflows whose timeouts [wait for a journal's group](../use/journal-signals.md#timeouts-wait-for-the-group). Each has
+---`workflow`, `journal`, `group`, `is_restored` (suspended until `log:release`) and `delay` (otherwise at least a minute).
 ---@field held_timeouts? table[]
 ---One item for each `map:own` of this node. `map` is the map's name, and `keys` the number of keys that this node owns. If owners are
 ---failing, `failing` counts their keys, and `failing_keys` lists the first ten as `{ key, error, is_string }`. `key` is always text, so

@@ -29,7 +29,7 @@ local Node = {}
 function holt.redis(url, options) end
 
 ---@class holt.RedisStatus
----@field connected boolean False for an idle client too.
+---@field connected boolean Also false after an idle second, which closes the connections.
 ---@field closed boolean
 ---@field server string Its address.
 ---@field connections integer
@@ -41,8 +41,9 @@ function holt.redis(url, options) end
 ---@field events holt.Emitter `connected`, `disconnected` (err) and `error` (err).
 local Redis = {}
 
----Run a command and wait for its reply: `redis:call("SET", "key", 1)`. See docs/use/redis.md#transactions: WATCH and MULTI belong to the
----calling task. An EXEC with a failed command gives `remote_error`, although its other commands have run: `err.replies` has all replies.
+---Run a command and wait for its reply: `redis:call("SET", "key", 1)`. See docs/use/redis.md#transactions: WATCH and MULTI
+---belong to the calling task. An EXEC with a failed command gives `remote_error`, although its other commands have run: `err.replies` has
+---all replies.
 ---@param ... string|number
 ---@return any reply The reply; null is nil, or `holt.null` within lists.
 ---@return holt.Error? err unknown, connection_refused, connection_reset, timeout, permission, again, busy, remote_error, closed
@@ -65,7 +66,7 @@ function Redis:status() end
 ---@return boolean
 function Redis:close(options) end
 
----A store of your own, for remote maps. With `atomic` each operation runs exactly once.
+---A [custom store](../use/remote-map.md#custom-stores) for remote maps.
 ---@class holt.StoreFunctions
 ---@field get fun(key: any): any
 ---@field set fun(key: any, value: any)
@@ -73,9 +74,11 @@ function Redis:close(options) end
 ---@field clear fun()
 ---@field size fun(): integer
 ---@field keys fun(): any[]
----@field atomic? fun(change: fun(kept: string|nil): string) Store a progress marker in one transaction with the entries.
+---Optional; makes each operation run exactly once. In one transaction, call `change` with the saved progress marker (nil at first), and
+---save the marker that it returns.
+---@field atomic? fun(change: fun(kept: string|nil): string)
 
----A map's options are in docs/reference/maps.md#mapoptions.
+---Other [map options](maps.md#mapoptions) do not apply.
 ---@class holt.RemoteMapOptions
 ---@field store? holt.Redis|holt.Postgres|holt.StoreFunctions Where the entries live. Every member that can lead needs it.
 ---@field codec? string|table As for a map.
@@ -86,7 +89,7 @@ function Redis:close(options) end
 ---@field request_timeout? number Default: the node's.
 ---@field max_batch_bytes? integer As for a map.
 ---@field events_max? integer As for a map.
----@field stale? boolean As for a map. A remote map has no local copy, so its reads are always linearizable.
+---@field stale? boolean No effect: reads are always linearizable.
 
 ---Open a map whose entries live in a store outside of the cluster.
 ---@param name string
@@ -105,8 +108,8 @@ local RemoteMap = {}
 ---@return holt.Error? err no_quorum, timeout, closed
 function RemoteMap:sync(options) end
 
----After `store_lost`: accept the loss, and continue with the entries that the store has. Listeners get `resync`.
----After `foreign`: take the store over from the other cluster.
+---Clear the error `store_lost` (the store has lost writes): continue with the remaining entries, and send listeners `resync`. Or clear
+---`foreign` (another cluster wrote this map): take the store over.
 ---@param options? { timeout?: number, fence?: integer }
 ---@return true|nil ok
 ---@return holt.Error? err unknown, no_quorum, timeout, closed

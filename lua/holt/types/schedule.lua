@@ -8,7 +8,7 @@ local Node = {}
 ---@class holt.ScheduleOptions
 ---@field id? string The schedule's name, the same on every member. In a cluster, each schedule needs a unique one.
 ---@field interval? integer Seconds between two runs, instead of cron fields.
----@field leader? boolean Only the leader runs it. Default: the first member that claims the due time.
+---@field leader? boolean Only the leader runs it. Otherwise, the first member to claim the due time does.
 ---@field zone? string The time zone of the cron fields: a name such as "Europe/Berlin", "local", or "utc", the default.
 ---@field missed? "skip"|"once"|"all" What to do about due times at which no member ran. Default "skip".
 ---@field limit? integer With `missed = "all"`: how many of the newest missed times are run. Default 100.

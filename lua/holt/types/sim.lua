@@ -4,7 +4,8 @@
 
 ---Options of `test.sim`, `test.sim.run` and `test.real`.
 ---
----In `faults`, these names stand for groups:
+---See the [faults](../use/simulation.md#fault-injection) and [changes](../use/simulation.md#deploys-and-operational-changes). In `faults`,
+---the groups are:
 ---
 --- - "outside": slow, unreachable, lost_request and lost_answer, which hit the fakes of `s:stand_in`.
 --- - "network": cut, delay, drop, and the group "outside".
@@ -27,14 +28,14 @@
 ---@field env? table<string, string> All that `os.getenv` finds.
 ---@field options? holt.NodeOptions Win over those of the script.
 ---@field data? boolean Whether each node gets a data directory. Default true.
----@field listen? boolean false: the script alone names and links its nodes.
+---@field listen? boolean `false`: the script sets names and addresses, instead of the simulation.
 ---@field seeds? integer Number of runs. Default 20; with `seed`, 1.
 ---@field seed? integer The first seed. Default 1.
----The [faults](../use/simulation.md#fault-injection) to inject at random: one name, or a list such as `{ "cut", "deploy", every = 5 }`.
+---The faults to inject at random: one name, or a list such as `{ "cut", "deploy", every = 5 }`.
 ---`every` defaults to 2, and is the average number of seconds between faults.
 ---@field faults? string|table Default "none".
----The [operational changes](../use/simulation.md#deploys-and-operational-changes) to make at random, written like `faults`. `every`
----defaults to 2, and the time between changes is proportional to it.
+---The changes to make at random, written like `faults`. `every`
+---defaults to 2, and the average gap is 0.5 to 10 times `every`, depending on the kind.
 ---@field changes? string|table Default "none".
 ---Path of the script that the change "deploy" installs. If the nodes run several scripts, a table from old paths to new paths.
 ---@field next_script? string|table<string, string> Without it, each node gets its own script again.
@@ -55,13 +56,14 @@
 ---@field faults table<string, integer> How many of each kind.
 ---@field changes table<string, integer> How many of each kind.
 ---@field marks table<string, { count: integer, seeds: integer }> How often each was met, and in how many seeds.
----@field warning? string What kept a long wait from skipping quiet time. It is also printed at once.
+---@field warning? string Why a long wait could not [skip idle time](../use/simulation.md#quiet-time). It is also printed at once.
 ---@field failure? { seed?: integer, message: string, faults?: integer, story?: string[], text: string } The first failure, shrunk.
 
----The `s` of a scenario. A node is given by its name, or by its index in `nodes`. Times are seconds.
+---The argument of `f` in [`test.sim(name, options, f)`](test.md). A node is given by its name, or by its index in
+---`nodes`. Times are seconds. `a` and `b` are the two sides of a network fault.
 ---
----With `holt.net`, simulated nodes reach each other as `NAME:PORT`, under the faults of the seed. A Unix socket stays within its node. TLS
----reads no file and gives no names, and there are no keep-alive probes. A cut loses all datagrams, and a delay reorders them.
+---Sockets of `holt.net` reach other nodes as `NAME:PORT`, and suffer the faults: a cut loses all datagrams, and a delay reorders them. Unix
+---sockets stay within their node. TLS reads no certificates and reports no names. There are no keep-alive probes.
 ---@class holt.Scenario
 ---@field seed integer The seed of this run.
 ---@field nodes string[] Names.
@@ -143,7 +145,7 @@ function Scenario:address(node) end
 ---@param predicate fun(): any, string?
 function Scenario:always(name, predicate) end
 
----Fail unless the predicate is true once in that time. Does not wait.
+---Fail unless the predicate becomes true before the timeout. Does not wait.
 ---@param name string
 ---@param predicate fun(): any, string?
 ---@param options? holt.Timeout Default timeout: 120.
@@ -163,9 +165,10 @@ function Scenario:wait_until(name, predicate, options) end
 ---@return string
 function Scenario:wait_output(node, pattern, options) end
 
----Record the calls on a map, record or queue, with transactions and jobs, and judge them at the end. Call it before the nodes run.
+---Record the calls on a map, record or queue, with transactions and jobs, and [check them](../use/simulation.md#histories) at the end. Call
+---it before the nodes run.
 ---@param name string
----@param options? { reads?: "linearizable"|"all" } Which calls of `get` are judged. Default "linearizable".
+---@param options? { reads?: "linearizable"|"all" } Only "all" checks local reads.
 ---@return holt.History
 function Scenario:history(name, options) end
 
@@ -173,9 +176,10 @@ function Scenario:history(name, options) end
 ---@return holt.TestTraces
 function Scenario:trace() end
 
----Fake an outside server. Call it before the nodes run. `cut`, `heal`, `delay` and `drop` take the result like a node.
----@param server string A URL without user and path; or "http", "postgres", "redis", "mqtt" or "nats" for all servers of that kind.
----@param f? function Runs in the spec for each request, statement, command or message. A broker or an outbox needs none.
+---Fake an outside server. [Mocks](../use/stand-ins.md#define-a-mock) describes `server` and `f`. Call it before the nodes run. `cut`,
+---`heal`, `delay` and `drop` take the result like a node.
+---@param server string A URL, or a kind such as "http".
+---@param f? function
 ---@return holt.StandIn
 function Scenario:stand_in(server, f) end
 
@@ -316,7 +320,8 @@ function Scenario:copy_disk(node) end
 ---@param copy holt.DiskCopy It can be restored more than once.
 function Scenario:restore_disk(node, copy) end
 
----Crash a node, and start it again under its name with an empty disk. It then also connects to the members that connect to it.
+---Crash a node, and start it again under its name with an empty disk. To find its cluster, it connects to the nodes whose `connect` lists
+---it.
 ---@param node string|integer
 function Scenario:replace(node) end
 
@@ -351,7 +356,7 @@ function Scenario:deploy(script, options) end
 ---@return holt.Error? err script_error, stuck, unsupported, limit, timeout, unreachable
 function Scenario:rollback(options) end
 
----Stop the workers, let that time pass, and start them again.
+---Stop `nodes`, let that time pass, and start them again.
 ---@param seconds number
 ---@param nodes? string|string[] Default all clients.
 function Scenario:away(seconds, nodes) end

@@ -2,16 +2,17 @@
 -- luacheck: ignore 241
 -- Specs for busted that run nodes. See docs/use/testing.md.
 
----What `require "holt.test"` returns. It ends what a spec has started, and fails a spec that leaves something behind.
+---The *kit* that `require "holt.test"` returns. After a spec, it stops what it has started, and [checks for
+---leaks](../use/testing.md#cleanup-and-leak-detection). Start a topology with `test.up`, and one node with `test.run`.
 ---@class holt.Test
 ---@field executable string The program `holt` that the kit runs. Set it to start nodes of another release.
 local test = {}
 
 ---Start the nodes of a topology on free ports, each in a process of its own. Wait until all links are up and each cluster has a leader. The
----whole topology file sees `env`. See docs/use/testing.md#data-directories: Each data directory of the topology is replaced by an empty
----one, unless the spec has chosen it.
+---option `env` applies to the topology file too. See docs/use/testing.md#data-directories: Each data directory of the topology is replaced
+---by an empty one, unless the spec has chosen it.
 ---@param topology string|holt.TopologyFile Path of a topology file, or what such a file returns. A table needs no `base_port`.
----@param options? { args?: string[], env?: table<string, string>, options?: holt.NodeOptions, timeout?: number } Overrides the topology.
+---@param options? { args?: string[], env?: table<string, string>, options?: holt.NodeOptions, timeout?: number } They override `topology`.
 ---@return holt.TestGroup
 function test.up(topology, options) end
 
@@ -21,8 +22,7 @@ function test.up(topology, options) end
 ---@return holt.TestNode
 function test.run(script, options) end
 
----Start one node as `holt run` does, and wait until it answers. It has the default options, and other nodes connect to it directly:
----`cut` and `delay` do not work on it.
+---Start one node, and wait until it answers. Unlike `test.run`, it keeps holt's default timings, and `cut` and `delay` do not work on it.
 ---@param options holt.TestStartOptions
 ---@return holt.TestNode
 function test.start(options) end
@@ -31,15 +31,15 @@ function test.start(options) end
 ---@param options? holt.Timeout Default timeout: 10.
 function test.settle(options) end
 
----Switch pedantic mode on. With `false`, unexpected errors and crashes are only printed, and fail no spec. The setting lasts to the end of
----the calling spec, `describe` or file; in a busted helper, for all files. See docs/use/testing.md#pedantic-mode: There a service in the
----spec's process must not raise, `test.up` and `restart` wait for the top level of each script, and `cut` refuses unknown names.
----@param is_on? boolean Default true.
+---Add stricter checks, which are off by default. The setting lasts to the end of the calling spec, `describe` or file; in a busted helper,
+---for all files. See docs/use/testing.md#pedantic-mode: There a service in the spec's process must not raise, `test.up` and `restart` wait
+---for the top level of each script, and `cut` refuses unknown names.
+---@param is_on? boolean Default true. With `false`, unexpected errors and crashes are only printed.
 function test.pedantic(is_on) end
 
----Expect an unhandled error or a crash of a node: it is not printed, and fails neither a spec nor a simulation.
----The spec fails if none has matched by its end. In a `describe`, this holds for all of its specs together.
----@param pattern string A Lua pattern for the text of the error. That of a crash has "exit code N" and the last lines of stderr.
+---Expect an unhandled error or a crash: it is not printed, and fails neither a spec nor a simulation. The spec fails if none matches. In a
+---`describe`, this holds for all its specs together.
+---@param pattern string A Lua pattern for the text of the error. For a crash, the text has "exit code N" and the last lines of stderr.
 ---@param options? { node?: string, optional?: boolean } `node`: only in the process of this node. `optional`: it need not happen.
 function test.expect_error(pattern, options) end
 
@@ -48,19 +48,19 @@ function test.expect_error(pattern, options) end
 ---@return holt.TestTraces
 function test.trace() end
 
----Define a spec that runs `f` on simulated nodes, once for each seed.
+---Define a spec that runs `f` on simulated nodes, once for each seed. Inside an `it`, run `f` at once.
 ---@param name string
 ---@param options holt.SimOptions
 ---@param f fun(s: holt.Scenario)
----@return holt.SimReport? report Within an `it`, where it runs at once.
+---@return holt.SimReport? report Only inside an `it`.
 ---@overload fun(name: string, f: fun(s: holt.Scenario), options: holt.SimOptions): holt.SimReport?
 function test.sim(name, options, f) end
 
----The same scenario once, on real processes.
+---Like `test.sim`, but once, on real processes.
 ---@param name string
 ---@param options holt.SimOptions
 ---@param f fun(s: holt.Scenario)
----@return holt.SimReport? report Within an `it`, where it runs at once.
+---@return holt.SimReport? report Only inside an `it`.
 ---@overload fun(name: string, f: fun(s: holt.Scenario), options: holt.SimOptions): holt.SimReport?
 function test.real(name, options, f) end
 
@@ -108,7 +108,8 @@ function test.lua(code) end
 function test.stop_all(options) end
 
 ---Wait until `check()` returns something true, and return that.
----In `test.wait_until(check, timeout, describe)`, the optional function `describe` returns the message of the failure.
+---
+---A second form is `test.wait_until(check, timeout?, describe?)`, where `describe()` returns the failure's message.
 ---@param what string What the spec waits for. The failure names it.
 ---@param check fun(): any
 ---@param options? holt.Timeout Default timeout: 10.
@@ -248,8 +249,8 @@ function Node:emit(subject, ...) end
 ---@return string? problem
 function Node:status(options) end
 
----Wait until Lua code in the node returns something true, and return that.
----@param condition string|fun(node: holt.TestNode): any A string as for `eval`, or a function that runs in the spec.
+---Wait until `condition` returns something true, and return that.
+---@param condition string|fun(node: holt.TestNode): any A string runs in the node, but a function runs in the spec.
 ---@param options? holt.Timeout Default timeout: 10.
 ---@return any value
 function Node:wait_for(condition, options) end
@@ -358,8 +359,8 @@ function Group:wait_eval(f, ...) end
 ---@return table<string, string> matches The matches by name.
 function Group:wait_output(pattern, options) end
 
----End the links between this group and other nodes, and refuse new ones until `heal`. The links inside the group stay. A group that has all
----nodes of `test.up` and `test.run` instead cuts every link.
+---End the links between this group and other nodes, and refuse new ones until `heal`. The links inside the group stay. If the group has all
+---nodes of the spec's `test.up` and `test.run`, each node is isolated instead.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
 ---@param options? { silent?: boolean, timeout?: number } `silent`: links stay, and their bytes are held up.
 ---@overload fun(self: holt.TestGroup, options: { silent?: boolean, timeout?: number })
@@ -414,7 +415,7 @@ local TestTraces = {}
 ---@return holt.TestSpan[]
 function TestTraces:spans(filter) end
 
----Wait until `count` such spans have ended, or fail the spec.
+---Wait until `count` matching spans have ended, or fail the spec. Returns the first match, and all.
 ---@param filter? string|table
 ---@param options? { count?: integer, timeout?: number } Default count: 1. Default timeout: 10, in a simulation 120.
 ---@return holt.TestSpan first
