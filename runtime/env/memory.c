@@ -102,8 +102,12 @@ void holt_memory_release_constants(const char *begin, const char *end) {
   if (begin < end) madvise((void *)begin, (size_t)(end - begin), MADV_DONTNEED);
 }
 
-void holt_memory_trim(void) {
+void holt_memory_trim_thread(void) {
   if (mi_collect != NULL) mi_collect(true);
+}
+
+void holt_memory_trim(void) {
+  holt_memory_trim_thread();
 #ifdef __GLIBC__
   malloc_trim(0);
 #endif

@@ -4,7 +4,10 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "env/memory.h"
 #include "env/uv_impl.h"
+
+#define TRIM_EVERY_NS UINT64_C(5000000000)
 
 struct uv_job {
   uv_work_t request;
@@ -15,10 +18,21 @@ struct uv_job {
   atomic_bool has_run;
 };
 
+/* Each thread has its own heap, which the loop's trim does not reach. The jobs of one journal run on all
+ * threads in turn, so without this each thread would come to keep as much as all jobs need together. */
+static void trim_now_and_then(void) {
+  static _Thread_local uint64_t next_ns;
+  uint64_t now_ns = uv_hrtime();
+  if (now_ns < next_ns) return;
+  next_ns = now_ns + TRIM_EVERY_NS;
+  holt_memory_trim_thread();
+}
+
 static void run(uv_work_t *request) {
   struct uv_job *job = request->data;
   job->work->run(job->work->arg);
   job->has_run = true;
+  trim_now_and_then();
 }
 
 static void after(uv_work_t *request, int status) {

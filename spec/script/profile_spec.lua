@@ -171,6 +171,27 @@ describe("a node that is idle after a burst #slow", function()
     test.wait_until(function() return node:status().memory < 10 * MIB end, 60)
   end)
 
+  it("gives back the memory of its worker threads, when they next work", function()
+    local node = test.start({ name = "a", script = HEAD .. [[
+      function status(field)
+        local file <close> = assert(io.open("/proc/self/status"))
+        return 1024 * tonumber(file:read("a"):match(field .. ":%s*(%d+)"))
+      end
+      function read_at_once(path)
+        local function read() assert(holt.file.read(path)) end
+        holt.all { read, read, read, read, read, read, read, read }
+        collectgarbage()
+        return status("RssAnon")
+      end]] })
+    local small, large = test.write("small", "x"), test.write("large", ("x"):rep(3 * MIB))
+    local function read_at_once(path) return node:eval(("read_at_once(%q)"):format(path)) end
+    local before = read_at_once(small)
+    local is_sanitized = node:eval("status('VmSize')") > 1 << 40 -- A sanitizer keeps freed memory.
+    read_at_once(large)
+    read_at_once(large)
+    test.wait_until(function() return is_sanitized or read_at_once(small) < before + 4 * MIB end, 40)
+  end)
+
   it("gives back the memory of an emptied map, also between blocks that stay", function()
     local node = test.start({ name = "a", script = [[
       node = require("holt").node { cluster = { members = 1, max_state_bytes = 1 << 30 }, handler_warning = 0 }
