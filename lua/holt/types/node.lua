@@ -148,8 +148,8 @@ function Node:emit(subject, ...) end
 ---unless `concurrency` (default 1) allows more.
 ---
 ---Handlers with the same `group` form a [queue group](../use/events.md#queue-groups): only one node handles each event. The emitting node
----is never chosen, except for events that its [bridge](../use/bridges.md) imports. A group saves no traffic: each node, except a client,
----receives all the group's events, and decodes only those it handles.
+---is never chosen, except for events that its [bridge](../use/bridges.md) imports. A group saves no traffic: each node of the group,
+---except a client, receives all its events, and decodes only those it handles.
 ---
 ---With `own = true` the handler also gets the events that this node emits: later, in order, and as copies. `own` excludes `group`.
 ---@param pattern string A subject; `*` is any one word, `>` at the end one or more: `order.*`, `sensor.>`.
