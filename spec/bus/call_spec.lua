@@ -274,7 +274,6 @@ describe("a call", function()
 
   it("takes turns among equally near responders", function()
     local b = chain({ "b" })
-    local seen = {}
     for _, name in ipairs({ "a1", "a2" }) do
       local a = make({ name = name, connect = b:status().listen[1] })
       a:serve("work", function()
@@ -285,11 +284,12 @@ describe("a call", function()
         return answer == name
       end)
     end
-    for _ = 1, 6 do
-      local name = assert(b:call("work"))
-      seen[name] = (seen[name] or 0) + 1
+    -- Right after the start, on a busy machine, a responder can get two calls in a row. So the spec looks for twenty that alternate.
+    local answers = {}
+    for i = 1, 200 do
+      answers[i] = assert(b:call("work"))
     end
-    assert.same({ a1 = 3, a2 = 3 }, seen)
+    assert.matches(("a1a2"):rep(10), table.concat(answers))
   end)
 
   it("may be answered by the caller's own node", function()

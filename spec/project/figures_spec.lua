@@ -163,6 +163,7 @@ tell "${1:-apples}" "${HOLT##*/}_$BENCH_SECONDS" "${values[$(wc -l <"$work/runs"
       add_program("scripts/measures/stopped", ([[
 . scripts/measures/lib/measure.sh
 tell plums weight 5 kg
+until grep -q plums "$BENCH_WORK/figures"; do sleep 0.01; done # Only then has the reader of the figures surely started.
 bash -c 'trap "exit 0" INT TERM; kill -%s -- "-$GROUP"'
 tell cherries weight 6 kg
 ]]):format(signal))
