@@ -200,7 +200,7 @@ function M.replaced(node)
     host:lose_all() -- Its owners may remember writes that the cluster has lost.
   end
   if node.locks then
-    require("holt.objects.lock_holding").void_leases(node)
+    require("holt.objects.lock").void_leases(node)
   end
   if package.loaded["holt.jobs.lease_watch"] then
     require("holt.jobs.lease_watch").void_leases(node)
