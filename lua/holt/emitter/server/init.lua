@@ -47,7 +47,8 @@ end
 function M.later.doubt(asker, name, agreement, events, stamp, own_id, only)
   local node = asker.node
   local is_meant = only and lists.set(only)
-  local publisher = requests.client_publisher(core.client_identity(node, asker.connection))
+  local client_name, client_boot = core.client_identity(node, asker.connection)
+  local publisher = requests.client_publisher(client_name or "", client_boot or "") -- The connection may have ended.
   local view = { wait_queues.box(asker, RULES, name, agreement), node = node, name = name, agreement = agreement, is_for_clients = true,
     index = { receivers = {} }, _publisher = publisher }
   local may_send = core.client_may_call(node, asker.connection, requests.SEND_SUBJECT, true)
