@@ -351,8 +351,11 @@ local function finish(self, receiver, request, heard, err, is_held)
   if heard == nil then
     self:explain_timeout(err)
   end
-  if heard == nil or (err and request.count > 0) then
-    missed.note(request.emitter, self, heard == nil and err.may_have_run and request.stamp or nil)
+  local may_be_on_its_way = heard == nil and err.may_have_run
+  if may_be_on_its_way then
+    missed.note(request.emitter, self, request.stamp)
+  elseif heard == nil or (err and request.count > 0) then
+    missed.note(request.emitter, self)
   end
   if request.on_reply then
     request.on_reply(receiver, heard, err, is_held)
