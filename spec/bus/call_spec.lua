@@ -284,12 +284,31 @@ describe("a call", function()
         return answer == name
       end)
     end
-    -- Right after the start, on a busy machine, a responder can get two calls in a row. So the spec looks for twenty that alternate.
+    -- A responder that announces itself again, as after its start, may get two calls in a row. So look for twenty that alternate.
     local answers = {}
     for i = 1, 200 do
       answers[i] = assert(b:call("work"))
     end
     assert.matches(("a1a2"):rep(10), table.concat(answers))
+  end)
+
+  it("takes turns for each subject, when a loop calls two of them", function()
+    local b = chain({ "b" })
+    for _, name in ipairs({ "a1", "a2" }) do
+      local a = make({ name = name, connect = b:status().listen[1] })
+      a:serve("price", function() return name end)
+      a:serve("stock", function() return name end)
+      for _, subject in ipairs({ "price", "stock" }) do
+        test.wait_until("the responder " .. name, function() return b:call(subject) == name end)
+      end
+    end
+    local prices, stocks = {}, {}
+    for i = 1, 200 do
+      prices[i] = assert(b:call("price"))
+      stocks[i] = assert(b:call("stock"))
+    end
+    assert.matches(("a1a2"):rep(10), table.concat(prices))
+    assert.matches(("a1a2"):rep(10), table.concat(stocks))
   end)
 
   it("may be answered by the caller's own node", function()

@@ -42,12 +42,12 @@ struct holt_call {
   size_t tried_count;                  /* 0: it is not sent; else the last one tried has it … */
   bool is_indirect;                    /* … and is a relay that chooses the responder */
   bool is_patient, is_trial;
-  bool is_for_client; /* See holt_call_set_client. */
-  bool is_unsent;     /* It counts in `unsent_calls` of its shared payload. */
-  uint64_t turn;      /* of a patient call: it chooses among equally near responders */
-  uint64_t order_key; /* of a patient call: the hash of its subject, for calls->last_sent */
-  uint64_t via;       /* the boot of the first node on the way of the last try … */
-  unsigned hops;      /* … and the length of that way */
+  bool is_for_client;    /* See holt_call_set_client. */
+  bool is_unsent;        /* It counts in `unsent_calls` of its shared payload. */
+  uint64_t turn;         /* of a patient call: it chooses among equally near responders */
+  uint64_t subject_hash; /* for calls->turns and calls->last_sent */
+  uint64_t via;          /* the boot of the first node on the way of the last try … */
+  unsigned hops;         /* … and the length of that way */
   struct holt_list
       place; /* in a wait queue; once sent, in `bound` of an edge or in calls->watched; or alone */
   uint64_t move_until_ms;  /* so long it may wait for a change of its way; 0: it has not waited yet */
@@ -93,8 +93,8 @@ static void uncount_unsent(struct holt_call *call) {
 /* The call is not in flight any more, so it holds back no later one. */
 static void land(struct holt_call *call) {
   holt_list_remove(&call->place);
-  if (call->is_patient && holt_map_get(&call->calls->last_sent, call->order_key) == call)
-    holt_map_remove(&call->calls->last_sent, call->order_key);
+  if (call->is_patient && holt_map_get(&call->calls->last_sent, call->subject_hash) == call)
+    holt_map_remove(&call->calls->last_sent, call->subject_hash);
 }
 
 /* Nothing finds the call afterwards. */
@@ -257,6 +257,16 @@ static bool may_run_here(const struct holt_call *call) {
   return !call->is_patient || holt__has_place_for(calls, call->wire.subject);
 }
 
+static uint64_t hash_of(struct holt_buf subject) {
+  return holt_hash_bytes(0, subject.data, subject.len);
+}
+
+/* It chooses among equally near responders, and each call that is sent raises it. With one count for all
+ * subjects, a loop that calls two of them would always ask the same one of two responders. */
+static uint32_t *turn_of(struct holt_calls *calls, uint64_t subject_hash) {
+  return &calls->turns[subject_hash % HOLT_TURNS];
+}
+
 /* To the nearest responder that has not been tried. */
 static struct holt_call_way choose_way(struct holt_calls *calls, const struct holt_attempt *attempt,
                                        bool uses_graph) {
@@ -329,13 +339,13 @@ static void send_by(struct holt_call *call, const struct holt_call_way *way) {
     call->via = way->edge->boot;
     call->hops = way->hops;
     call->move_until_ms = 0;
-    holt_map_set(&calls->last_sent, call->order_key, call);
+    holt_map_set(&calls->last_sent, call->subject_hash, call);
   }
   if (way->hops == 0)
     holt_list_push(&holt__calls_edge(way->edge)->bound, &call->place);
   else if (way->is_indirect || call->relayed != NULL)
     holt_list_push(&calls->watched, &call->place);
-  if (way->hops > 0) calls->turn++;   /* the next call asks the next of equally near responders */
+  if (way->hops > 0) *turn_of(calls, call->subject_hash) += 1;
   holt_overlay_hurry(calls->overlay); /* the responder shall know the way back */
   if (call->relayed != NULL && !call->is_patient) {
     holt__held_send(calls, way->boot, msg, call->deadline_ms);
@@ -423,10 +433,11 @@ static bool try_next(struct holt_call *call, const struct holt_wire_reply *refus
     holt__serve(calls, NULL, 0, &call->wire, !is_for_others(call), client);
     return true;
   }
-  const struct holt_call *last = call->is_patient ? holt_map_get(&calls->last_sent, call->order_key) : NULL;
+  const struct holt_call *last =
+      call->is_patient ? holt_map_get(&calls->last_sent, call->subject_hash) : NULL;
   if (last != NULL) call->turn = last->turn;
   struct holt_attempt attempt = {.wire = &call->wire,
-                                 .turn = call->is_patient ? call->turn : calls->turn,
+                                 .turn = call->is_patient ? call->turn : *turn_of(calls, call->subject_hash),
                                  .tried = call->tried,
                                  .tried_count = call->tried_count,
                                  .is_patient = call->is_patient};
@@ -530,8 +541,8 @@ static struct holt_call *call_new(struct holt_calls *calls, const struct holt_wi
   struct holt_call *call = holt_alloc(sizeof *call + wire->subject.len + copied_len);
   holt_list_init(&call->place);
   call->is_patient = is_patient;
-  if (is_patient) call->order_key = holt_hash_bytes(0, wire->subject.data, wire->subject.len);
-  call->turn = calls->turn;
+  call->subject_hash = hash_of(wire->subject);
+  call->turn = *turn_of(calls, call->subject_hash);
   call->calls = calls;
   call->wire = *wire;
   call->wire.origin = calls->overlay->boot;
@@ -596,7 +607,8 @@ static int admit(struct holt_calls *calls, const struct holt_wire_call *wire, bo
     return holt_err_set(err, HOLT_ETOOLARGE, "the request '%.*s' has %zu bytes, at most %u fit into a frame",
                         (int)wire->subject.len, subject, size, calls->overlay->frame_max);
   if (is_patient) return 0;
-  struct holt_attempt probe = {.wire = wire, .turn = calls->turn, .is_probe = true};
+  struct holt_attempt probe = {
+      .wire = wire, .turn = *turn_of(calls, hash_of(wire->subject)), .is_probe = true};
   const struct holt_edge *likely = choose_way(calls, &probe, true).edge;
   int code = likely != NULL ? check_room(likely, wire) : 0;
   if (code != 0)

@@ -13,6 +13,7 @@
 #define HOLT_REPLY_WAIT_MS 60000 /* for a route or for room, if the deadline of the caller is unknown */
 #define HOLT_ABSENT_MS     500   /* a call ends when its relay or its bound edge is away for so long */
 #define HOLT_WATCH_MS      250   /* between two looks at the targets of watched calls */
+#define HOLT_TURNS         1024  /* counts of turns; two subjects seldom share one */
 
 /* What calls/ keeps of an edge. */
 struct holt_calls_edge {
@@ -33,9 +34,10 @@ struct holt_calls {
   struct holt_calls_limits limits;
   /* caller.c */
   struct holt_map open; /* by id */
-  uint64_t next_id, turn;
-  struct holt_map last_sent; /* by the hash of a subject: its last patient call, while that is in flight */
-  struct holt_list queues;   /* of the calls that wait for a way with room */
+  uint64_t next_id;
+  uint32_t turns[HOLT_TURNS]; /* by the hash of a subject: see turn_of */
+  struct holt_map last_sent;  /* by the hash of a subject: its last patient call, while that is in flight */
+  struct holt_list queues;    /* of the calls that wait for a way with room */
   struct holt_trie queue_by_subject;
   struct holt_timer retry;  /* runs while there is a queue */
   struct holt_list watched; /* calls that end when their target is out of reach */
