@@ -81,6 +81,36 @@ describe("a member's own event that has timed out on its way", function()
   end
 end)
 
+describe("the timed-out events of more clients than one frame has stamps for", function()
+  local narrow = SCRIPT:gsub("holt.node {", "%0 frame_max = 1024,"):gsub('node:emitter%("lots"', "%0, { request_timeout = 0.3 }")
+  local script = test.write("narrow.lua", narrow)
+  test.sim("are all overtaken by requests for resync #slow", { script = script, nodes = 3, seeds = 1 }, function(s)
+    s:ready()
+    s:eval("n2", "assert(node:transfer('n2'))")
+    s:eval("n3", "subscribe()")
+    local sellers = {}
+    for i = 1, 32 do
+      sellers[i] = ("s"):rep(58) .. i
+      s:add({ name = sellers[i], client = true, script = script, connect = { "n1" } })
+      s:eval(sellers[i], "assert(node:ready() and node:barrier() and lots:publish('price', 1))")
+    end
+    s:run(3)
+    s:cut("n1", "n3")
+    s:run(4)
+    local before = s:eval("n3", "node.inboxes.lots.recent_stamps")
+    assert.equal(#sellers, #lists.keys(before))
+    s:pause("n2")
+    for _, seller in ipairs(sellers) do
+      s:eval(seller, "send('publish', 2)")
+    end
+    s:run(0.05)
+    s:heal()
+    s:run(8)
+    local after = s:eval("n3", "node.inboxes.lots.recent_stamps")
+    assert.same({}, lists.filter(lists.keys(before), function(publisher) return after[publisher] == before[publisher] end))
+  end)
+end)
+
 describe("a client's publish that times out behind its earlier events", function()
   test.sim("gets none of those refused", { script = test.write("node.lua", SCRIPT), nodes = 3, clients = 1, seeds = 1 }, function(s)
     s:ready()

@@ -40,6 +40,7 @@ local REPLACED = { wrong_kind = true, option_conflict = true } -- Another object
 ---@field is_due boolean An event was not confirmed, and no request that stands for it is in flight or was answered.
 ---@field is_asking boolean A request is in flight.
 ---@field stamps table<string, integer> By publisher: the lowest stamp that the node may still handle after `resync`.
+---@field stamps_max? integer How many stamps a request may carry, once one has been too large for a frame.
 
 --- At the subscriber ---------------------------------------------------------------------------------------------------
 
@@ -130,17 +131,49 @@ end
 
 --- At the sender -------------------------------------------------------------------------------------------------------
 
+---As many of the stamps as one request may carry.
+---@param debt holt.ResyncDebt
+---@return table<string, integer>
+local function first_stamps(debt)
+  local stamps = {}
+  local room = debt.stamps_max or math.huge
+  for publisher, stamp in pairs(debt.stamps) do
+    if room == 0 then
+      break
+    end
+    stamps[publisher] = stamp
+    room = room - 1
+  end
+  return stamps
+end
+
+---Forget the stamps that the node has taken. Any others need a further request, and so a further `resync`.
+---@param debt holt.ResyncDebt
+---@param taken table<string, integer>
+local function settle(debt, taken)
+  for publisher, stamp in pairs(taken) do
+    if debt.stamps[publisher] == stamp then
+      debt.stamps[publisher] = nil
+    end
+  end
+  if next(debt.stamps) then
+    debt.is_due = true
+  end
+end
+
 ---@param node holt.Node
 ---@param name string
 ---@param debt holt.ResyncDebt
 local function ask(node, name, debt)
+  local stamps = first_stamps(debt)
   local function on_reply(_, is_heard, err)
     debt.is_asking = false
     if is_heard ~= nil then
       debt.timeout = RETRY_DELAY
-    elseif err.code == "too_large" then -- The stamps of very many clients do not fit into a frame.
+      settle(debt, stamps)
+    elseif err.code == "too_large" then
       debt.is_due = true
-      debt.stamps = {}
+      debt.stamps_max = math.max(#lists.keys(stamps) // 2, 1)
     elseif err.code ~= "denied" then
       debt.is_due = true
       debt.timeout = math.min(2 * debt.timeout, TIMEOUT_MAX)
@@ -148,7 +181,7 @@ local function ask(node, name, debt)
   end
   debt.is_due = false
   debt.is_asking = true
-  local request = { name, requests.RESYNC, "", true, true, true, false, debt.stamps }
+  local request = { name, requests.RESYNC, "", true, true, true, false, stamps }
   local ok, err = core.node_post(node, { debt.subject }, debt.timeout, on_reply, nil, request)
   if not ok then
     on_reply(1, nil, err)
