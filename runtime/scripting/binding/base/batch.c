@@ -33,7 +33,7 @@ bool holt__batch_next(struct holt_buf *rest, struct holt_buf *text) {
   return true;
 }
 
-/* Whether `rest` is one integer that is not negative, and nothing else. */
+/* Whether `rest` is one integer of Lua that is not negative, and nothing else. */
 static bool read_stamp(struct holt_buf rest, uint64_t *stamp) {
   if (rest.len == 0) return false;
   uint8_t type = take(&rest, 1).data[0];
@@ -44,7 +44,7 @@ static bool read_stamp(struct holt_buf rest, uint64_t *stamp) {
   if (type < 0xcc || type > 0xcf || rest.len != (size_t)1 << (type - 0xcc)) return false; /* uint 8 to 64 */
   *stamp = 0;
   for (size_t i = 0; i < rest.len; i++) *stamp = *stamp << 8 | rest.data[i];
-  return true;
+  return *stamp <= LUA_MAXINTEGER;
 }
 
 bool holt__batch_push(lua_State *L, struct holt_buf payload) {
