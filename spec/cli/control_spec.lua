@@ -139,4 +139,24 @@ describe("of a running node", function()
     assert.matches("a running node answers at .*%-%-name", second:output("stderr"))
   end)
 end)
+
+describe("of the older of two nodes in a process", function()
+  it("answers `object` from that node with `own`, and else from the newer one", function()
+    local node = nodes.start { name = "older", script = [[
+      local holt = require "holt"
+      node = holt.node { cluster = { name = "first", members = 1 } }
+      newer = holt.node { name = "newer", listen = "127.0.0.1:0", data = false, cluster = { name = "second", members = 1 } }
+      assert(node:map("owners"):set("socket", "older"))
+      assert(newer:map("owners"):set("socket", "newer"))
+      is_set = true
+    ]] }
+    nodes.wait_until("both values", function() return node:eval("is_set") end)
+    local stream = assert(core.connect("unix:" .. node.control))
+    finally(function() stream:close() end)
+    for own, expected in pairs { [true] = "older", [false] = "newer" } do
+      assert(stream:write(json.encode { op = "object", method = "get", name = "owners", key = "socket", own = own } .. "\n"))
+      assert.same(expected, json.decode((assert(stream:read_line(PATIENCE)))).value.value)
+    end
+  end)
+end)
 end)

@@ -123,16 +123,16 @@ function operations.status(context)
   return status
 end
 
----List this member's clients, each with `name`, `address`, and [its link's counters](node.md#peerstatus).
-function operations.clients(context)
-  local node = context.nodes[#context.nodes] or error(errors.new("not_found", "the script has made no node yet"), 0)
-  return require("holt.link.clients")(node)
-end
-
 -- The node that the socket belongs to, for requests that say `own`; else the one that was made last.
 local function node_of(context, request, peer)
   return request.own and peer and peer.node or context.nodes[#context.nodes]
     or error(errors.new("not_found", "the script has made no node yet"), 0)
+end
+
+---List this member's clients, each with `name`, `address`, and [its link's counters](node.md#peerstatus).
+---@param request { own?: boolean }
+function operations.clients(context, request, peer)
+  return require("holt.link.clients")(node_of(context, request, peer))
 end
 
 local function unpacked(text)
@@ -197,7 +197,7 @@ end
 
 ---See [Shared objects](#shared-objects). With `needs_caller`, closing your side of the connection cancels a waiting `pop`, or a cluster
 ---change that has not started.
----@param request { method: string, name?: string, timeout?: number, needs_caller?: boolean }
+---@param request { method: string, name?: string, timeout?: number, needs_caller?: boolean, own?: boolean }
 function operations.object(context, request, peer)
   local api = require("holt.api")
   local operation = api.by_method[request.method]
@@ -211,7 +211,7 @@ function operations.object(context, request, peer)
       return not peer.control:is_there(peer.client)
     end
   end
-  local answer = api.perform(node_of(context, request), operation.name, request, caller)
+  local answer = api.perform(node_of(context, request, peer), operation.name, request, caller)
   return operation.result and answer[operation.result] or answer
 end
 
