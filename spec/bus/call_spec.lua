@@ -311,6 +311,24 @@ describe("a call", function()
     assert.matches(("a1a2"):rep(10), table.concat(stocks))
   end)
 
+  it("shares out one call of each of many subjects", function()
+    local b = chain({ "b" })
+    for _, name in ipairs({ "a1", "a2" }) do
+      local a = make({ name = name, connect = b:status().listen[1] })
+      for shard = 1, 32 do
+        a:serve("shard." .. shard, function() return name end)
+      end
+      a:serve("last." .. name, function() return true end)
+      until_known(b, "last." .. name)
+    end
+    local counts = { a1 = 0, a2 = 0 }
+    for shard = 1, 32 do
+      local name = assert(b:call("shard." .. shard))
+      counts[name] = counts[name] + 1
+    end
+    assert.is_true(math.min(counts.a1, counts.a2) >= 8, counts.a1)
+  end)
+
   it("may be answered by the caller's own node", function()
     local a = chain({ "a" })
     a:serve("self", function(request)

@@ -261,10 +261,11 @@ static uint64_t hash_of(struct holt_buf subject) {
   return holt_hash_bytes(0, subject.data, subject.len);
 }
 
-/* It chooses among equally near responders, and each call that is sent raises it. With one count for all
- * subjects, a loop that calls two of them would always ask the same one of two responders. */
-static uint32_t *turn_of(struct holt_calls *calls, uint64_t subject_hash) {
-  return &calls->turns[subject_hash % HOLT_TURNS];
+/* The number that chooses among equally near responders. Each subject counts its own calls, or a loop over
+ * two subjects would always ask the same one of two responders. Each starts at a number of its own, or one
+ * call of each subject would go to the same responder. */
+static uint64_t turn_of(const struct holt_calls *calls, uint64_t subject_hash) {
+  return calls->turns[subject_hash % HOLT_TURNS] + (subject_hash >> 32);
 }
 
 /* To the nearest responder that has not been tried. */
@@ -345,7 +346,7 @@ static void send_by(struct holt_call *call, const struct holt_call_way *way) {
     holt_list_push(&holt__calls_edge(way->edge)->bound, &call->place);
   else if (way->is_indirect || call->relayed != NULL)
     holt_list_push(&calls->watched, &call->place);
-  if (way->hops > 0) *turn_of(calls, call->subject_hash) += 1;
+  if (way->hops > 0) calls->turns[call->subject_hash % HOLT_TURNS]++;
   holt_overlay_hurry(calls->overlay); /* the responder shall know the way back */
   if (call->relayed != NULL && !call->is_patient) {
     holt__held_send(calls, way->boot, msg, call->deadline_ms);
@@ -437,7 +438,7 @@ static bool try_next(struct holt_call *call, const struct holt_wire_reply *refus
       call->is_patient ? holt_map_get(&calls->last_sent, call->subject_hash) : NULL;
   if (last != NULL) call->turn = last->turn;
   struct holt_attempt attempt = {.wire = &call->wire,
-                                 .turn = call->is_patient ? call->turn : *turn_of(calls, call->subject_hash),
+                                 .turn = call->is_patient ? call->turn : turn_of(calls, call->subject_hash),
                                  .tried = call->tried,
                                  .tried_count = call->tried_count,
                                  .is_patient = call->is_patient};
@@ -542,7 +543,7 @@ static struct holt_call *call_new(struct holt_calls *calls, const struct holt_wi
   holt_list_init(&call->place);
   call->is_patient = is_patient;
   call->subject_hash = hash_of(wire->subject);
-  call->turn = *turn_of(calls, call->subject_hash);
+  call->turn = turn_of(calls, call->subject_hash);
   call->calls = calls;
   call->wire = *wire;
   call->wire.origin = calls->overlay->boot;
@@ -608,7 +609,7 @@ static int admit(struct holt_calls *calls, const struct holt_wire_call *wire, bo
                         (int)wire->subject.len, subject, size, calls->overlay->frame_max);
   if (is_patient) return 0;
   struct holt_attempt probe = {
-      .wire = wire, .turn = *turn_of(calls, hash_of(wire->subject)), .is_probe = true};
+      .wire = wire, .turn = turn_of(calls, hash_of(wire->subject)), .is_probe = true};
   const struct holt_edge *likely = choose_way(calls, &probe, true).edge;
   int code = likely != NULL ? check_room(likely, wire) : 0;
   if (code != 0)
