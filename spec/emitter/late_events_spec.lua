@@ -82,33 +82,38 @@ describe("a member's own event that has timed out on its way", function()
 end)
 
 describe("the timed-out events of more clients than one frame has stamps for", function()
-  local narrow = SCRIPT:gsub("holt.node {", "%0 frame_max = 1024,"):gsub('node:emitter%("lots"', "%0, { request_timeout = 0.3 }")
-  local script = test.write("narrow.lua", narrow)
-  test.sim("are all overtaken by requests for resync #slow", { script = script, nodes = 3, seeds = 1 }, function(s)
-    s:ready()
-    s:eval("n2", "assert(node:transfer('n2'))")
-    s:eval("n3", "subscribe()")
-    local sellers = {}
-    for i = 1, 32 do
-      sellers[i] = ("s"):rep(58) .. i
-      s:add({ name = sellers[i], client = true, script = script, connect = { "n1" } })
-      s:eval(sellers[i], "assert(node:ready() and node:barrier() and lots:publish('price', 1))")
-    end
-    s:run(3)
-    s:cut("n1", "n3")
-    s:run(4)
-    local before = s:eval("n3", "node.inboxes.lots.recent_stamps")
-    assert.equal(#sellers, #lists.keys(before))
-    s:pause("n2")
-    for _, seller in ipairs(sellers) do
-      s:eval(seller, "send('publish', 2)")
-    end
-    s:run(0.05)
-    s:heal()
-    s:run(8)
-    local after = s:eval("n3", "node.inboxes.lots.recent_stamps")
-    assert.same({}, lists.filter(lists.keys(before), function(publisher) return after[publisher] == before[publisher] end))
-  end)
+  local hasty = SCRIPT:gsub('node:emitter%("lots"', "%0, { request_timeout = 0.3 }")
+  local script = test.write("narrow.lua", (hasty:gsub("holt.node {", "%0 frame_max = arg[1] == 'narrow' and 1024 or nil,")))
+  for _, name in ipairs { "n1", "n3" } do
+    test.sim("are all overtaken by requests for resync, with small frames at " .. name .. " #slow",
+      { script = script, nodes = 3, seeds = 1 }, function(s)
+      s:ready()
+      s:restart(name, { args = { "narrow" } })
+      s:ready()
+      s:eval("n2", "assert(node:transfer('n2'))")
+      s:eval("n3", "subscribe()")
+      local sellers = {}
+      for i = 1, 32 do
+        sellers[i] = ("s"):rep(58) .. i
+        s:add({ name = sellers[i], client = true, script = script, connect = { "n1" } })
+        s:eval(sellers[i], "assert(node:ready() and node:barrier() and lots:publish('price', 1))")
+      end
+      s:run(3)
+      s:cut("n1", "n3")
+      s:run(4)
+      local before = s:eval("n3", "node.inboxes.lots.recent_stamps")
+      assert.equal(#sellers, #lists.keys(before))
+      s:pause("n2")
+      for _, seller in ipairs(sellers) do
+        s:eval(seller, "send('publish', 2)")
+      end
+      s:run(0.05)
+      s:heal()
+      s:run(30)
+      local after = s:eval("n3", "node.inboxes.lots.recent_stamps")
+      assert.same({}, lists.filter(lists.keys(before), function(publisher) return after[publisher] == before[publisher] end))
+    end)
+  end
 end)
 
 describe("a client's publish that times out behind its earlier events", function()
@@ -127,6 +132,21 @@ describe("a client's publish that times out behind its earlier events", function
     s:run(15)
     local heard = lists.filter(s:eval("n3", "heard"), function(price) return price ~= "resync" and price ~= 6 end)
     assert.same({ 0, 1, 2, 3, 4, 5 }, heard)
+  end)
+end)
+
+describe("a client's failed publish", function()
+  local script = test.write("node.lua", SCRIPT)
+  test.sim("is not handled after resync while another emitter's waits", { script = script, nodes = 3, clients = 1, seeds = 1 }, function(s)
+    s:ready()
+    s:eval("n3", "subscribe() assert(node:emitter('slow'):subscribe('nap', function() holt.sleep(100) end))")
+    s:eval("c1", "assert(node:barrier()) holt.go(function() node:emitter('slow', { request_timeout = 200 }):publish('nap') end)")
+    s:run(1)
+    s:throttle(100000, "c1")
+    s:eval("c1", "holt.go(function() node:emitter('lots', { request_timeout = 0.2 }):publish('price', 1, ('x'):rep(300000)) end)")
+    s:run(8)
+    local heard = s:eval("n3", "heard")
+    assert.equal("resync", heard[#heard])
   end)
 end)
 

@@ -22,6 +22,7 @@ local TIMEOUT_MAX = 8 -- seconds; the timeout of a request doubles up to this, s
 local MERGE_DELAY = 0.1 -- seconds for which the reasons for one `resync` are merged
 local OUTAGE_MIN = 1 -- seconds without a link, after which a client fires `resync`
 local PUBLISHERS_MAX = 4096 -- An inbox knows the highest stamps of this many recent publishers, and of at most twice as many.
+local STAMPS_MIN = 6 -- This many stamps fit into the smallest frame.
 local REPLACED = { wrong_kind = true, option_conflict = true } -- Another object has the emitter's name.
 
 ---@class holt.Node
@@ -40,7 +41,7 @@ local REPLACED = { wrong_kind = true, option_conflict = true } -- Another object
 ---@field is_due boolean An event was not confirmed, and no request that stands for it is in flight or was answered.
 ---@field is_asking boolean A request is in flight.
 ---@field stamps table<string, integer> By publisher: the lowest stamp that the node may still handle after `resync`.
----@field stamps_max? integer How many stamps a request may carry, once one has been too large for a frame.
+---@field stamps_max? number How many stamps a request may carry, once one has failed.
 
 --- At the subscriber ---------------------------------------------------------------------------------------------------
 
@@ -134,7 +135,7 @@ end
 ---As many of the stamps as one request may carry.
 ---@param debt holt.ResyncDebt
 ---@return table<string, integer>
-local function first_stamps(debt)
+local function some_stamps(debt)
   local stamps = {}
   local room = debt.stamps_max or math.huge
   for publisher, stamp in pairs(debt.stamps) do
@@ -165,17 +166,16 @@ end
 ---@param name string
 ---@param debt holt.ResyncDebt
 local function ask(node, name, debt)
-  local stamps = first_stamps(debt)
+  local stamps = some_stamps(debt)
   local function on_reply(_, is_heard, err)
     debt.is_asking = false
     if is_heard ~= nil then
       debt.timeout = RETRY_DELAY
+      debt.stamps_max = debt.stamps_max and 2.0 * debt.stamps_max -- A float cannot overflow.
       settle(debt, stamps)
-    elseif err.code == "too_large" then
-      debt.is_due = true
-      debt.stamps_max = math.max(#lists.keys(stamps) // 2, 1)
     elseif err.code ~= "denied" then
       debt.is_due = true
+      debt.stamps_max = math.max(#lists.keys(stamps) // 2, STAMPS_MIN) -- A request that is too large for the other node times out.
       debt.timeout = math.min(2 * debt.timeout, TIMEOUT_MAX)
     end
   end

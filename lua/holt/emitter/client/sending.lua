@@ -24,7 +24,6 @@ local BYTES_MAX = 16 * 1024 * 1024 -- Bytes of the batches without a reply.
 local WINDOW = 4 * 1024 * 1024 -- Bytes of `notify` that the member holds for this client, counted for each subscriber.
 local AUDIENCE_TTL = 2 -- Seconds for which `notify` relies on a reply that has counted the subscribers of its event.
 local NAMES_TIMEOUT = 3 -- Seconds that a failed batch waits for the names of its subscribers.
-local EARLIER_POLL = 0.1 -- Seconds between two checks whether the batches before a failed one have ended.
 local FAILOVER_DELAY = 0.25 -- Seconds in which the events that a lost member has sent can arrive, before the next one sends later ones.
 local TIMEOUT_MAX = 1e6 -- Seconds. A call cannot carry an endless timeout.
 
@@ -37,6 +36,7 @@ local TIMEOUT_MAX = 1e6 -- Seconds. A call cannot carry an endless timeout.
 ---@field emitter holt.SharedEmitter
 ---@field request holt.SendRequest
 ---@field number integer Its place in the queue.
+---@field place? table Its waiter in `unended` of the queue, until it ends.
 ---@field size integer
 ---@field deadline number It waits for a member until then.
 ---@field answered holt.Gate It opens when the callers have their results.
@@ -136,7 +136,7 @@ end
 
 -- Report the nodes that may have missed the events of a failed batch. The member that names them also asks them to fire `resync`, so
 -- the question is repeated in the background until a member answers. Without their names, `publish` fails as a whole.
--- The batch's stamp makes those nodes refuse earlier batches too, so the member gets it only after all earlier batches have ended.
+-- The batch's stamp makes those nodes refuse the emitter's earlier batches too, so the member gets it only after those have ended.
 ---@param batch holt.ClientBatch
 ---@param err holt.Error
 ---@param has_member boolean False if the batch has failed for want of one.
@@ -146,22 +146,24 @@ local function report_failed(batch, err, has_member)
   local events = names_of(batch)
   local node = emitter.node
   local distinct = lists.keys(lists.set(events))
-  local queue = assert(node._batch_queue)
-  queue:mark_ended(batch)
-  local function ask_names(timeout, stamp)
-    return ask.call(node, timeout, "emitters.doubt", emitter.name, emitter.agreement, distinct, stamp, core.cluster_self(node), only)
+  local stamp = batch.request.stamp
+  local function ask_names(timeout, its_stamp)
+    return ask.call(node, timeout, "emitters.doubt", emitter.name, emitter.agreement, distinct, its_stamp, core.cluster_self(node), only)
   end
-  local stamp = queue.oldest_open > batch.number and batch.request.stamp or nil
-  local subscribers = has_member and ask_names(math.min(emitter.timeout, NAMES_TIMEOUT), stamp)
-  if not subscribers or not stamp then
-    core.go_uncounted(function()
-      while node:is_open() and queue.oldest_open < batch.number do
-        core.sleep(EARLIER_POLL)
-      end
-      while node:is_open() and errors.is_transient(select(2, ask_names(ask.ASK_AGAIN, batch.request.stamp))) do
-        core.sleep(1)
-      end
-    end)
+  local function give_stamp()
+    while node:is_open() and errors.is_transient(select(2, ask_names(ask.ASK_AGAIN, stamp))) do
+      core.sleep(1)
+    end
+  end
+  local place = assert(batch.place)
+  local is_oldest = place.queue.first == place
+  if not is_oldest then
+    place.when_oldest = give_stamp
+  end
+  assert(node._batch_queue):mark_ended(batch)
+  local subscribers = has_member and ask_names(math.min(emitter.timeout, NAMES_TIMEOUT), is_oldest and stamp or nil)
+  if is_oldest and not subscribers then
+    core.go_uncounted(give_stamp)
   end
   for _, event in ipairs(events) do
     for _, name in ipairs(subscribers and subscribers[event] or { "*" }) do
@@ -212,8 +214,7 @@ local function queue_of(node)
       last = 0,
       unanswered = {}, ---@type table<holt.ClientBatch, true> The batches that count in `bytes`.
       bytes = 0,
-      oldest_open = 1, -- The number of the oldest batch that has not ended.
-      ended = {}, ---@type table<integer, true> The numbers of the later batches that have ended.
+      unended = {}, ---@type table<string, holt.WaitQueue> By the emitter's name: the places of its batches, oldest first.
       room = wait_queue.new(), -- The callers that wait because of BYTES_MAX. Each has a `size`.
       in_flight = 0, -- The number of batches whose outcome the member has not told in full.
       window_bytes = 0, -- The cost and the number of the batches of `notify` that are sent, and have had no reply.
@@ -242,13 +243,30 @@ function Queue:answer(batch)
   end
 end
 
+---@param batch holt.ClientBatch
+function Queue:mark_begun(batch)
+  local name = batch.emitter.name
+  self.unended[name] = self.unended[name] or wait_queue.new()
+  batch.place = self.unended[name]:push()
+end
+
 ---The batch will not be sent again. It may be marked already.
+---A place with `when_oldest` stays until all before it have left. That function then runs in a task.
 ---@param batch holt.ClientBatch
 function Queue:mark_ended(batch)
-  self.ended[batch.number] = batch.number >= self.oldest_open or nil
-  while self.ended[self.oldest_open] do
-    self.ended[self.oldest_open] = nil
-    self.oldest_open = self.oldest_open + 1
+  local place = batch.place
+  batch.place = nil
+  if not place or place.when_oldest then
+    return
+  end
+  local places = place.queue
+  places:remove(place)
+  while places.first and places.first.when_oldest do
+    core.go_uncounted(places.first.when_oldest)
+    places:remove(places.first)
+  end
+  if not places.first then
+    self.unended[batch.emitter.name] = nil
   end
 end
 
@@ -415,6 +433,7 @@ function Queue:add(emitter, kind, event, bytes, deadline)
     batch = { emitter = emitter, request = request, number = self.last, size = 0, deadline = deadline, answered = core.gate(),
       errors = {}, audience = 0, handled = {}, failures = {} }
     self.unanswered[batch] = true
+    self:mark_begun(batch)
     self.open = kind == "notify" and batch or nil
     self:enqueue(batch)
   end
