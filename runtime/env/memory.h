@@ -19,7 +19,7 @@ void holt_env_plan_reclaim(struct holt_env *env, uint64_t delay_ms, holt_timer_c
 
 /* Make the allocator give its free pages back to the system. That of musl does so by itself. */
 void holt_memory_trim(void);
-/* With mimalloc, that reaches only the heap of the calling thread. This does the same for another thread. */
+/* Trim only the calling thread's heap of mimalloc, which the trim of another thread does not reach. */
 void holt_memory_trim_thread(void);
 /* Set for how long mimalloc keeps a page that becomes free, and return the previous delay. Version 2.0 checks
  * the delay only when it next uses a nearby page, and a trim does not reach such pages. */

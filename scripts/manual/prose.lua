@@ -95,7 +95,7 @@ For maps, jobs and workflows, set `op` to the name of an [operation of the API](
 the ops below.
 
 If a process has several nodes, the newest one answers. With `"own": true`, the socket's node answers instead. The API's operations
-take `own` too.]],
+take `own`, as do the ops that list it.]],
 
   objects = [[
 ### Checks of emit
