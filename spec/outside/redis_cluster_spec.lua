@@ -103,10 +103,12 @@ describe("with a Redis Cluster", function()
       end
       for i = 1, 60 do
         assert.same({ true, i }, { tasks[i]:join() })
+      end
+      assert.is_true(redis:status().connected) -- The connections close after an idle second.
+      for i = 1, 60 do
         assert.equal(tostring(i), cluster:owner_of("spread " .. i):run("GET", "spread " .. i))
       end
       assert.equal(before, count_moved())
-      assert.is_true(redis:status().connected)
     end)
 
     it("gives a wrong or missing password at once, and repeats a later AUTH at every server", function()
