@@ -212,6 +212,19 @@ describe("a script that never returns", function()
     end)
   end
 
+  it("has its error reported, also if holt's own code needs several ticks for that", function()
+    local program = nodes.holt("run", nodes.write("spin.lua", ([[
+      local describe = load("local due = os.clock() + 0.3 repeat until os.clock() > due return 'the report'", "@lua/holt/slow.lua")
+      local err = setmetatable({}, { __tostring = describe })
+      print "begun"
+      pcall(function() while true do BODY end end)
+      error(err)
+    ]]):gsub("BODY", BODY)), "--control=none")
+    program:wait_output("begun")
+    assert.equal(1, program:stop())
+    assert.match("the script raised an error: the report", program:output("stderr"))
+  end)
+
   it("in a handler: it ends by an error, the nodes are closed, the code is 1", function()
     local n = nodes.start { name = "n", script = [[
       holt = require "holt"

@@ -105,6 +105,11 @@ static void find_where(lua_State *L, char out[128]) {
   }
 }
 
+/* `where` is a result of find_where. */
+static bool is_ours(const char *where) {
+  return strncmp(where, "lua/holt/", 9) == 0;
+}
+
 static bool is_in_script(lua_State *L, lua_Debug *at) {
   if (!lua_getstack(L, 0, at) || !lua_getinfo(L, "Sl", at)) return false;
   return strncmp(at->source, "@lua/holt/", 10) != 0;
@@ -146,9 +151,8 @@ static void warn(struct holt_script *script, lua_State *L, uint64_t held_ns) {
   /* No line of the script caused the delay, as when a busy machine starts many nodes: there is nothing to
    * fix.
    */
-  bool is_ours = strncmp(watch->where, "lua/holt/", 9) == 0;
   holt_log(
-      is_ours ? HOLT_LOG_INFO : HOLT_LOG_WARN,
+      is_ours(watch->where) ? HOLT_LOG_INFO : HOLT_LOG_WARN,
       "%s has held the loop for %.2f s: no other handler, timer or task of this process runs until it waits "
       "or returns",
       watch->where, (double)held_ns / 1e9);
@@ -202,6 +206,8 @@ static void interrupt(struct holt_script *script, lua_State *L, uint64_t now_ns,
     fflush(NULL);
     _exit(1);
   }
+  bool may_be_reporting = watch->was_interrupted && watch->ending != NULL && is_ours(where);
+  if (may_be_reporting) return; /* A second error would replace the one that names the script's line. */
   watch->was_interrupted = true;
   if (script->current != NULL) script->current->was_interrupted = true;
   holt_lua_raise(L, HOLT_ECANCELED, "%s: ended by %s because it held the loop", where, why);
