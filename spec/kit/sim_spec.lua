@@ -277,6 +277,19 @@ describe("a scenario", function()
     fails("no node has opened a map, record or queue called 'stok'", MEMBER, {}, judge("stok"))
   end)
 
+  it("accepts that a pop returns the item which a canceled pop of its node has taken", function()
+    passes(MEMBER, {}, function(s)
+      s:history("line")
+      s:ready()
+      s:eval("n1", "assert(line:push('first')) assert(line:push('second'))")
+      s:eval("n1", "local task = require('holt').go(line.pop, line) require('holt').sleep(0) task:cancel()")
+      s:run(0.2)
+      assert.equal("second", s:eval("n2", "line:pop()"))
+      s:run(0.1)
+      assert.equal("first", s:eval("n1", "line:pop()"))
+    end)
+  end)
+
   it("counts marks over seeds, and demands those that are named #slow", function()
     local script = PLAIN .. "if math.random(4) == 1 then holt.mark('rare') end"
     local mark = passes(script, { seeds = 30, marks = { "rare" } }).marks.rare

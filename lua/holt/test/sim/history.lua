@@ -18,6 +18,8 @@ local FIRST_VALUE, FIRST_CLIENT = 7000000000000000, 4000000000 -- the checkers t
 ---@field ledger holt.test.sim.Ledger
 ---@field jobs holt.test.sim.Jobs
 ---@field open table<string, table> Calls without an answer, by "node id".
+---@field unsure_pops table<table, true> The pops that may have taken an item, and have not returned it.
+---@field kept_items table<string, true> The items that a node has kept for its next pop, as text.
 local History = {}
 History.__index = History
 
@@ -27,7 +29,7 @@ History.__index = History
 ---@return holt.test.History
 function M.new(name, reads, shared)
   local self = setmetatable({ name = name, reads = reads, ledger = shared, count = 0, lines = {}, open = {}, numbers = {}, values = {},
-    clients = {}, cells = {} }, History)
+    clients = {}, cells = {}, unsure_pops = {}, kept_items = {} }, History)
   self.jobs = jobs.new(self)
   return self
 end
@@ -124,11 +126,33 @@ function History:called(node, id, now, method, ...)
     end
   elseif method == "pop" then
     call[1] = add_item(self, node, time, method)
+    call.node = node
+    call.time = time
+    self.unsure_pops[call] = true
   elseif arguments[1] ~= nil then
     call[1] = add_keyed(self, node, time, method, table.unpack(arguments, 1, 1 + VALUES[method]))
     call.expected = arguments[1 + VALUES[method]]
   end
   self.open[node .. " " .. id] = call
+end
+
+---A pop is about to return an item that an earlier pop of its node has taken.
+---@param _ string The node.
+---@param item any
+function History:kept(_, item)
+  self.kept_items[text_of(item)] = true
+end
+
+-- The item left the queue with an earlier pop, so its call is written down as beginning with the node's oldest unsure one.
+local function end_with_kept_item(self, call, time)
+  local called = call.time
+  for other in pairs(self.unsure_pops) do
+    if other.node == call.node then
+      called = math.min(called, other.time)
+    end
+  end
+  call[1](time, true)
+  call[1] = add_item(self, call.node, called, "pop")
 end
 
 -- What the call found in the object.
@@ -149,6 +173,12 @@ end
 function History:answered(node, id, now, first, second)
   local call, time, is_failed = self.open[node .. " " .. id], self.ledger:time(now, node), ledger.has_failed(first, second)
   self.open[node .. " " .. id] = nil
+  if is_failed ~= false then
+    self.unsure_pops[call] = nil
+  end
+  if call.method == "pop" and first ~= nil and self.kept_items[text_of(first)] then
+    end_with_kept_item(self, call, time)
+  end
   for _, ending in ipairs(is_failed ~= false and call or {}) do
     if is_failed then
       ending(time, true)

@@ -96,6 +96,19 @@ local function record(handle, name, method)
   end
 end
 
+-- A canceled pop, or one that has failed with `unknown`, leaves its item to the node's next pop.
+local function watch_kept_items()
+  local returns = require("holt.jobs.returns")
+  local take_item = returns.take_item
+  function returns.take_item(queue, timeout)
+    local is_taken, item = take_item(queue, timeout)
+    if is_taken and names[queue] then
+      tell("kept", names[queue], item)
+    end
+    return is_taken, item
+  end
+end
+
 local function refuse(handle, name, method)
   local own = handle[method]
   handle[method] = own and function(...)
@@ -433,6 +446,7 @@ end
 ---@param to_spec fun(kind: string, ...: any)
 function M.start(recorded, to_spec)
   histories, tell = recorded, to_spec
+  watch_kept_items()
   watch_leases()
   watch_owned_puts()
   local nodes = require("holt.node")

@@ -343,7 +343,7 @@ function reports:job(node, name, verb, ...)
   jobs[verb](jobs, node.name, ...)
 end
 
-for _, kind in ipairs { "opened", "called", "answered" } do
+for _, kind in ipairs { "opened", "called", "kept", "answered" } do
   reports[kind] = function(self, node, name, ...)
     self.histories[name][kind](self.histories[name], node.name, ...)
   end
