@@ -6,23 +6,37 @@ local M = {}
 
 local IN_FLIGHT = limits.IN_FLIGHT
 
-local function read(output)
+-- By the number of an event: which start of the publisher has sent it. Only the events of one start have an order.
+local function read_origins(output)
+  local origins, starts = {}, 0
+  for word, digits in output:gmatch("%f[%a](%a+) (%d+)\n") do
+    if word == "started" then
+      starts = starts + 1
+    elseif word == "sent" then
+      origins[tonumber(digits)] = starts
+    end
+  end
+  return origins
+end
+
+local function read(output, origins)
   local seen = { sent = {}, handled = {}, gap = 0, dropped = 0, disordered = 0 }
-  local highest = 0
+  local highest = {}
   for word, digits in output:gmatch("%f[%a](%a+) (%d+)\n") do
     local number = tonumber(digits)
     if word == "started" then
-      highest = 0
+      highest = {}
     elseif word == "sent" then
       table.insert(seen.sent, number)
     elseif word == "gap" or word == "dropped" then
       seen[word] = seen[word] + number
     elseif word == "handled" or word == "late" then
       table.insert(seen.handled, number)
-      if word == "handled" and number <= highest then
+      local origin = origins[number] or "unknown"
+      if word == "handled" and number <= (highest[origin] or 0) then
         seen.disordered = seen.disordered + 1
       end
-      highest = math.max(highest, number)
+      highest[origin] = math.max(highest[origin] or 0, number)
     end
   end
   return seen
@@ -125,8 +139,9 @@ function M.breaches(setup, result)
   local is_emitter = setup.medium == "emitter"
   local is_orderly = setup.fault == "restarted" and setup.length == "briefly" and not is_emitter
 
+  local origins = read_origins(result.outputs[setup.names[1]])
   for _, name in ipairs(setup.names) do
-    seen[name] = read(result.outputs[name])
+    seen[name] = read(result.outputs[name], origins)
     expect(is_emitter or seen[name].disordered == 0, "%s handled %d events out of order", name, seen[name].disordered)
     if is_orderly and not may_see_needless_gap(setup, name) then
       expect(seen[name].gap == 0, "%s has a gap of %d", name, seen[name].gap)
