@@ -157,11 +157,14 @@ local function report_failed(batch, err, has_member)
   end
   local place = assert(batch.place)
   local is_oldest = place.queue.first == place
-  if not is_oldest then
+  local first_stamp ---@type integer?
+  if is_oldest then
+    first_stamp = stamp
+  else
     place.when_oldest = give_stamp
   end
   assert(node._batch_queue):mark_ended(batch)
-  local subscribers = has_member and ask_names(math.min(emitter.timeout, NAMES_TIMEOUT), is_oldest and stamp or nil)
+  local subscribers = has_member and ask_names(math.min(emitter.timeout, NAMES_TIMEOUT), first_stamp)
   if is_oldest and not subscribers then
     core.go_uncounted(give_stamp)
   end
