@@ -355,7 +355,7 @@ for language, driver in pairs(DRIVERS) do
           end]])
         local worker = start("work", "older")
         await_all("older")
-        assert.same({ 1, 0, 0, 0 }, nodes.n1:eval("acks"))
+        assert.matches("^10+$", table.concat(nodes.n1:eval("acks"))) -- Two jobs can share one ack.
         assert.equal(0, (worker:stop()))
         assert.not_matches("holt:", worker:output())
       end)
