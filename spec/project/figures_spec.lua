@@ -222,10 +222,10 @@ compare ours absent jobs
   end)
 
   describe("manual with the names of measures #slow", function()
-    local MANUAL = "PATH=$PWD/fakes:$PATH HOLT=./other scripts/bench manual 1 1"
+    local MANUAL = "PATH=$PWD/fakes:$PATH PYTHONPATH=$PWD/fakes HOLT=./other scripts/bench manual 1 1"
 
     before_each(function()
-      run("mkdir fakes")
+      run("mkdir fakes && touch fakes/rq.py")
       add_program("fake", "echo 1.2.3")
       run("for name in nats-server redis-server redis-benchmark etcd node npm go gcc pkg-config; do cp fake fakes/$name; done")
       add_program("measure", '. scripts/measures/lib/measure.sh\ntell "${0##*/}" m "$VALUE" ""')
