@@ -349,13 +349,16 @@ for language, driver in pairs(DRIVERS) do
       end)
 
       it("goes on without them at a member that does not know the field", function()
-        prepare("older", 3, [[
+        prepare("older", 0, [[
           if request.reserve then
             require("holt.api.call").fail("invalid", "there is no field 'reserve'; there are: leases, name, not_kept, results")
           end]])
         local worker = start("work", "older")
-        await_all("older")
-        assert.matches("^10+$", table.concat(nodes.n1:eval("acks"))) -- Two jobs can share one ack.
+        for n = 1, 3 do -- One at a time, so that no two jobs share an ack.
+          put("older", "j" .. n, { size = 1 })
+          await_all("older")
+        end
+        assert.same({ 1, 0, 0, 0 }, nodes.n1:eval("acks"))
         assert.equal(0, (worker:stop()))
         assert.not_matches("holt:", worker:output())
       end)
